@@ -123,23 +123,11 @@ pub mod history;
 pub mod http;
 mod instrument;
 pub mod load;
-mod platform;
 mod program;
 pub mod report;
 pub mod run;
 pub mod shrink;
-#[cfg_attr(
-    not(all(shared_glibc, not(regatta_portable))),
-    expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
-)]
-mod sockets;
 mod suite;
-mod system;
-#[cfg_attr(
-    not(all(shared_glibc, not(regatta_portable))),
-    expect(dead_code, reason = "only the functions of glibc call most of it")
-)]
-mod threads;
 pub mod world;
 
 #[doc(hidden)]

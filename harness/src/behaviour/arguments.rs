@@ -1,10 +1,10 @@
 //! Reads the arguments of a process. A value that cannot be read is reported, because its default would test something else.
 
+use regatta_os::allocation::uncounted;
 use serde_json::Value;
 
 use super::setup::Setup;
 use crate::instrument::{Misread, Wanted};
-use crate::load::allocation::uncounted;
 
 impl Setup {
     /// An argument that is a whole number, or else `default`. `"500"` and `5e2` are read as 500, and `true` as 1.

@@ -4,11 +4,11 @@ use std::sync::{Arc, Weak};
 
 use regatta::ExitReason;
 use regatta::actor::AbnormalExit;
+use regatta_os::system::start::{has_crashed, is_killed};
 
 use super::setup::HARNESS_LABEL;
 use super::shared::{SharedState, reason_text};
 use crate::history::{Event, EventKind};
-use crate::system::start::{has_crashed, is_killed};
 
 /// Bytes of a reason that are kept.
 const REASON_BYTES_MAX: usize = 1_000;

@@ -3,10 +3,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::thread;
 
+use regatta_os::system::threads;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
-
-use crate::system::threads;
 
 /// As much as the main thread of a program has.
 const STACK_BYTES: usize = 8 << 20;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use regatta_os::allocation::uncounted;
 
 use super::behaviours::Behaviours;
 use super::setup::Setup;
-use crate::load::allocation::uncounted;
 
 /// Makes one request. An error is the kind of its failure.
 pub(crate) type MakeRequest =

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::Either;
 use parking_lot::Mutex;
+use regatta_os::system::{SocketUse, threads};
 
 use super::behaviours::Behaviours;
 use super::inbox::Inbox;
 use super::main_thread::{on_own_runtime, on_own_thread};
 use super::setup::Setup;
 use crate::history::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
-use crate::system::{SocketUse, threads};
 
 /// How many states a node may have at once. Every observation copies them.
 const STATES_MAX: usize = 64;

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use regatta::{ClusterNode, ExitReason, Pid, Reference, Runtime};
+use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -24,7 +25,6 @@ use super::service::Host;
 use super::tally::{Tallies, Tally, TallyCounts};
 use super::waiting_sends::WaitingSends;
 use crate::disk::DataFolders;
-use crate::fault::network::NodeIndex;
 use crate::history::{Event, EventKind, MessageEvent, Recorder};
 use crate::instrument::{Instruments, Observed};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use regatta::Runtime;
+use regatta_os::platform::signals;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::setup::Setup;
-use crate::platform::signals;
 
 /// The shutdown of one start of a node. Each set has labels of the scenario's processes.
 #[derive(Debug, Default)]

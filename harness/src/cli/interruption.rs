@@ -6,11 +6,10 @@ use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use regatta_os::allocation::uncounted;
+use regatta_os::platform::signals;
 use regatta_scenario::exit;
 use tokio::sync::watch;
-
-use crate::load::allocation::uncounted;
-use crate::platform::signals;
 
 /// Signals that follow the first one this closely belong to it: `timeout` signals the process, and then its group.
 const SAME_INTERRUPTION: Duration = Duration::from_millis(500);

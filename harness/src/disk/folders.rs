@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
+use regatta_os::files::{Crash, Files, Writes, temporary_folder};
 use regatta_scenario::Scenario;
 use regatta_scenario::random::Random;
 use tempfile::TempDir;
 
-use super::files::{Crash, Files};
 use super::simulated::SimDisk;
-use super::writes::Writes;
 use crate::history::enter;
 
 /// The data folders of the nodes of a run.
@@ -61,7 +60,9 @@ impl DataFolders {
 
     /// Lets crashes reach the real folders too.
     pub(crate) fn simulate_real_files(&self, scenario: &Scenario, seed: u64) {
-        self.files.get_or_init(|| Files::new(scenario, seed, self.writes.clone()));
+        self.files.get_or_init(|| {
+            Files::new(scenario.file_system, scenario.tests_disks(), seed, self.writes.clone())
+        });
     }
 
     pub(crate) fn files(&self) -> Option<&Files> {
@@ -154,30 +155,3 @@ impl Root {
         }
     }
 }
-
-/// A new folder that is removed when it is dropped. In a simulation, the random part of its name follows from the seed.
-pub(crate) fn temporary_folder() -> std::io::Result<tempfile::TempDir> {
-    // Linux has ids of up to seven digits. The length of a path can change what a service allocates.
-    let prefix = format!("{TEMPORARY_PREFIX}{:07}-", std::process::id());
-    tempfile::Builder::new().prefix(&prefix).rand_bytes(RANDOM_CHARS).tempdir()
-}
-
-/// A text without the paths of such folders, which differ between hosts, and between two runs of one seed.
-pub(crate) fn without_temporary_names(text: &str) -> String {
-    fn after_name(part: &str) -> Option<&str> {
-        let (process, rest) = part.split_once('-')?;
-        process.parse::<u32>().ok().and(rest.get(RANDOM_CHARS..))
-    }
-
-    if !text.contains(TEMPORARY_PREFIX) {
-        return text.to_owned();
-    }
-    let text =
-        text.replace(&*std::env::temp_dir().join(TEMPORARY_PREFIX).to_string_lossy(), TEMPORARY_PREFIX);
-    let mut parts = text.split(TEMPORARY_PREFIX);
-    let first = parts.next();
-    first.into_iter().chain(parts.map(|part| after_name(part).unwrap_or(part))).collect()
-}
-
-const TEMPORARY_PREFIX: &str = "regatta-";
-const RANDOM_CHARS: usize = 6;

@@ -14,12 +14,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
 use regatta::disk::device::{File, Folder, Operation};
+use regatta_os::files::{Write, Writes};
 use regatta_scenario::model::{DISK_LATENCY_DEFAULT, DiskFault, WriteMoment};
 use regatta_scenario::random::Random;
 use tokio::time::sleep;
 
 use super::content::Content;
-use super::writes::{Write, Writes};
 
 /// The disk of one node, over all its starts.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
 use regatta_text::plural;
 
 use super::source::Source;
-use crate::disk::files::NOT_CUT;
 use crate::history::masked;
 use crate::run::{RunReport, Skip};
 

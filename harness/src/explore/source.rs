@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use regatta_os::system;
 use regatta_scenario::model::{DiskFault, Fault, FaultFamily, FaultKind, NodeFault, Rule, Tolerance};
 use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
@@ -20,7 +21,6 @@ use super::rehearsal::Rehearsal;
 use crate::behaviour::Generator;
 use crate::history::NO_PANIC;
 use crate::run::{RunOptions, RunReport, panic_text};
-use crate::system;
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
 const AS_WRITTEN_EVERY: u64 = 8;

@@ -11,10 +11,11 @@
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 
+use regatta_os::NodeIndex;
+use regatta_os::sockets::TcpHeader;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::network::{Key, NodeIndex};
-use crate::sockets::TcpHeader;
+use super::network::Key;
 
 /// A datagram that a node sent.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use regatta::net::{PathKind, Route};
+use regatta_os::NodeIndex;
 use regatta_scenario::model::{Effect, PacketKind};
 use regatta_scenario::random::Random;
 use serde::{Deserialize, Serialize};
 
-use super::network::{Key, Network, NodeIndex, OWN, Rule};
+use super::network::{Key, Network, OWN, Rule};
 
 /// What a fault has done so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

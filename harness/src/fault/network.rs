@@ -6,11 +6,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use regatta_os::NodeIndex;
 use regatta_scenario::model::{Effect, NetworkShape, PartitionShape, Path};
 use serde::{Deserialize, Serialize};
-
-/// The index of a node in the scenario.
-pub(crate) type NodeIndex = usize;
 
 /// The number of a fault, which is unique in a run.
 pub(crate) type Key = u32;

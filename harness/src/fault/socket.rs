@@ -18,13 +18,14 @@ use std::time::Instant;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use regatta::net::{DualSocket, EcnCodepoint, Received, Route, Socket, Streams, Transmit, UdpSocket};
+use regatta_os::NodeIndex;
 use regatta_scenario::model::Tcp;
 use regatta_scenario::random::Random;
 use tokio::time::Sleep;
 
 use super::capture::{Capture, Captured};
 use super::emulator::{Counts, NetworkEmulator, PacketFate};
-use super::network::{Key, Network, NodeIndex};
+use super::network::{Key, Network};
 
 /// A socket of the system.
 pub(crate) trait RealSocket: Socket + std::fmt::Debug {}

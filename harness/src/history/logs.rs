@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use regatta_text::name_text;
 use tracing::field::Field;
 use tracing::subscriber::DefaultGuard;
@@ -25,7 +26,6 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::recorder::Recorder;
 use super::spawners::Spawners;
-use crate::load::allocation::uncounted;
 
 /// The target of the lines that a node has printed.
 pub(crate) const PRINTED: &str = "printed";
@@ -223,7 +223,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        if crate::system::start::has_crashed() {
+        if regatta_os::system::start::has_crashed() {
             return Ok(());
         }
         let level = event.metadata().level();

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use regatta::{Clock, SystemClock};
+use regatta_os::files::without_temporary_names;
+use regatta_os::system::start::has_crashed;
 use regatta_scenario::fnv;
 
 use super::entities::EntityRecorder;
 use super::event::{Event, EventKind, STATE_LEFT};
 use super::panics;
-use crate::disk::without_temporary_names;
-use crate::system::start::has_crashed;
 
 /// Events that are kept; older ones are dropped and counted.
 pub(crate) const EVENTS_MAX: usize = 200_000;

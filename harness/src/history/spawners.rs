@@ -8,11 +8,10 @@ use std::io;
 // Not that of parking_lot, which may allocate while it waits.
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use regatta_os::allocation::uncounted;
+use regatta_os::system;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{Id, JoinHandle, try_id};
-
-use crate::load::allocation::uncounted;
-use crate::system;
 
 /// Marks that are kept, at 24 bytes each. Later tasks have no node.
 const MARKS_MAX: usize = 1 << 22;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::Poll;
 
 use futures_util::FutureExt;
+use regatta_os::allocation::uncounted_future;
 use tokio::time::Instant;
 
 use super::connection::Connection;
@@ -15,7 +16,6 @@ use super::request::Request;
 use super::response::Response;
 use super::server::{Attempt, Server};
 use crate::behaviour::Failure;
-use crate::load::allocation::uncounted_future;
 
 /// Sends requests to servers in turns, as a load balancer does, and keeps the connections open. Clones share them.
 ///

@@ -6,12 +6,12 @@ use std::str::FromStr;
 
 use http_body_util::Full;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue};
+use regatta_os::allocation::uncounted_future;
 use serde::Serialize;
 
 use super::connection::{Connection, Outgoing};
 use super::response::Response;
 use crate::behaviour::Failure;
-use crate::load::allocation::uncounted_future;
 
 /// A request. It can be sent any number of times, and to any node.
 #[derive(Clone)]

@@ -7,12 +7,12 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
+use regatta_os::allocation::uncounted;
 use serde::de::DeserializeOwned;
 
 use super::connection::{Connection, Outgoing};
 use super::events::Events;
 use crate::behaviour::Failure;
-use crate::load::allocation::uncounted;
 
 /// A response whose body is still to be read. Every error in reading it is [`Failure::Unknown`].
 #[derive(Debug)]

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use parking_lot::Mutex;
 use regatta::instrument::entities::{Note, What};
 use regatta::instrument::{Observer, Site, set_observer};
+use regatta_os::system::SocketUse;
+use regatta_os::system::start::has_crashed;
 use regatta_scenario::random::Random;
 
 use super::observed::{ENTITY_PANICS, Observed, Violation};
 use super::panics;
 use crate::history::{Recorder, current_node};
-use crate::system::SocketUse;
-use crate::system::start::has_crashed;
 
 /// What the observers of a run share within one OS process.
 #[derive(Debug, Default)]

@@ -7,9 +7,10 @@ use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Once};
 
+use regatta_os::allocation::uncounted;
+use regatta_os::system;
+
 use crate::history::{EventKind, Recorder, current_node};
-use crate::load::allocation::uncounted;
-use crate::system;
 
 /// The bytes of a message that are kept.
 const MESSAGE_BYTES_MAX: usize = 1_000;

@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 
+use regatta_os::allocation::uncounted;
+
 use super::panics::are_panics_quiet;
 use crate::history::{Logs, PRINTED};
-use crate::load::allocation::uncounted;
 
 /// A longer line is logged in parts.
 const LINE_BYTES_MAX: usize = 4096;

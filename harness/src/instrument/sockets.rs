@@ -4,9 +4,10 @@
 use std::cell::RefCell;
 use std::net::IpAddr;
 
+use regatta_os::system::{self, SocketUse};
+
 use super::observer::ThreadObserver;
 use crate::history::current_node;
-use crate::system::{self, SocketUse};
 
 thread_local! {
     static WATCHER: RefCell<Option<ThreadObserver>> = const { RefCell::new(None) };

@@ -3,11 +3,11 @@
 //! The figures cover the whole OS process: both ends if all nodes are in it, only the sending end if each node has a
 //! process. Datagrams, their bytes and socket calls are those of the sending node, in both directions.
 
+use regatta_os::allocation::{allocations_of_load, uncounted};
+use regatta_os::platform::{resident_peak_kib, usage};
 use regatta_scenario::document::Figures;
 
-use super::allocation::{allocations_of_load, uncounted};
 use super::source::{SocketCounts, Source};
-use crate::platform::{resident_peak_kib, usage};
 
 /// The counters at one moment.
 #[derive(Debug, Clone, Copy)]

@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use hdrhistogram::Histogram;
+use regatta_os::allocation::uncounted;
+use regatta_os::platform::wake_early;
 use tokio::sync::oneshot;
 
-use super::allocation::uncounted;
 use super::error::LoadError;
 use super::intervals::histogram;
 use super::source::Source;
-use crate::platform::wake_early;
 
 /// How much earlier than a request is due the sleep ends. A sleep that ends wakes a core, which takes tens of
 /// microseconds on virtual machines.

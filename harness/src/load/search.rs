@@ -136,9 +136,10 @@ fn holds(trial: &Trial, length: Duration, goal: &Goal) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use regatta_scenario::model::LoadModel;
+
     use super::*;
     use crate::load::tests::load;
-    use regatta_scenario::model::LoadModel;
 
     const LENGTH: Duration = Duration::from_millis(200);
 

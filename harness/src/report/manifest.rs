@@ -152,7 +152,7 @@ pub(crate) fn profile() -> Option<String> {
 /// Distinguishes this program from other builds: its length, and a checksum of its head, which holds the linker's build id
 /// and the size of each segment. A revision cannot: it misses uncommitted changes, features and dependencies.
 fn build() -> Option<String> {
-    let program = fs::File::open(crate::platform::this_program()).ok()?;
+    let program = fs::File::open(regatta_os::platform::this_program()).ok()?;
     let length = program.metadata().ok()?.len();
 
     let mut head = Vec::new();

@@ -10,6 +10,8 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
+use regatta_os::allocation::uncounted;
+use regatta_os::files::without_temporary_names;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
@@ -19,8 +21,6 @@ use super::session::RunOptions;
 use super::single::run;
 use super::verdict::RunReport;
 use crate::behaviour::Behaviours;
-use crate::disk::without_temporary_names;
-use crate::load::allocation::uncounted;
 
 /// The finding of a simulation that does not repeat.
 pub(crate) const DIGEST: &str = "digest";

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use regatta::{Clock, SystemClock};
+use regatta_os::files::Files;
+use regatta_os::{platform, system};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
 use regatta_scenario::{Scenario, World};
@@ -16,14 +18,12 @@ use super::session::{RunOptions, Session};
 use super::verdict::RunReport;
 use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
-use crate::disk::files::Files;
 use crate::fault::capture::Capture;
 use crate::history::{Event, EventKind, Logs, Recorder};
 use crate::world::{
     self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
     ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
 };
-use crate::{platform, system};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
 ///
@@ -212,7 +212,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             if context.shared.folders.files().is_some_and(|files| files.are_followed) {
                 system::follow_raw_calls();
             }
-            crate::load::allocation::count_only_this_thread();
+            regatta_os::allocation::count_only_this_thread();
             context.observer().adopt_thread();
             if context.scenario.constants == Constants::Seeded {
                 regatta::instrument::seed_constants(context.settings.seed);

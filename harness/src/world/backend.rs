@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use regatta::{Identity, Pid, Runtime};
+use regatta_os::NodeIndex;
+use regatta_os::files::Crash;
 use regatta_scenario::model::Build;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -16,10 +18,9 @@ use super::busy::Busy;
 use super::command::{NodeCommand, NodeReply};
 use super::error::{NodeError, StartError};
 use super::view::NodeView;
-use crate::disk::files::Crash;
 use crate::fault::capture::Captured;
 use crate::fault::emulator::{Counts, LostPacket};
-use crate::fault::network::{Key, Network, NodeIndex};
+use crate::fault::network::{Key, Network};
 
 /// A future of a trait object.
 pub(crate) type Boxed<T> = BoxFuture<'static, T>;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::Clock;
+use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Tcp;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,6 @@ use super::pulse::Pulse;
 use super::view_parts::ViewParts;
 use crate::behaviour::{Behaviours, Setup, SharedState};
 use crate::fault::capture::hex;
-use crate::fault::network::NodeIndex;
 use crate::history::Logs;
 use crate::instrument::ThreadObserver;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta::Identity;
+use regatta_os::platform;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
@@ -21,7 +22,6 @@ use super::view::NodeView;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
 use crate::fault::socket::Tap;
-use crate::platform;
 
 /// How long the threads of a stopped service may take to end. A blocking task may never.
 const END_WITHIN: Duration = Duration::from_secs(2);

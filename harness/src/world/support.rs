@@ -1,10 +1,10 @@
 //! What each world supports.
 
+use regatta_os::{platform, system};
 use regatta_scenario::model::{DiskFault, Load, LoadModel, Process, RequestClient, Tcp};
 use regatta_scenario::{Capability, Scenario, Words, World};
 
 use crate::behaviour::Behaviours;
-use crate::{platform, system};
 
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use regatta::cluster::ClusterNodeBuilder;
 use regatta::{ClusterNode, Identity, Runtime};
+use regatta_os::NodeIndex;
+use regatta_os::platform;
 use regatta_scenario::model::Trust;
 use regatta_scenario::random::Random;
 
@@ -17,10 +19,9 @@ use super::context::RunContext;
 use super::error::StartError;
 use crate::behaviour::Setup;
 use crate::fault::capture::Capture;
-use crate::fault::network::{Network, NodeIndex};
+use crate::fault::network::Network;
 use crate::fault::socket::{FaultSocket, Tap, bind_socket};
 use crate::instrument::for_the_harness;
-use crate::platform;
 
 /// Bytes of a node's last datagrams that are kept for a report.
 pub(crate) const CAPTURE_BYTES: usize = 8 << 20;

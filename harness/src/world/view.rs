@@ -6,12 +6,12 @@ use std::time::Duration;
 use regatta::actor::ProcessInfo;
 use regatta::cluster::{ClusterView, MemberInfo, MemberStatus};
 use regatta::{ClusterNode, Pid};
+use regatta_os::platform::resident_kib;
 use regatta_scenario::document::live::Gauges;
 use serde::{Deserialize, Serialize};
 
 use super::view_parts::ViewParts;
 use crate::behaviour::HARNESS_LABEL;
-use crate::platform::resident_kib;
 
 /// Processes that are read at a time.
 const PAGE: usize = 1_000;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use regatta_scenario::model::{Amount, Load};
 use tokio::task::JoinSet;
 
 use super::requester::Requester;
 use crate::behaviour::work;
-use crate::load::allocation::uncounted;
 use crate::load::cost::Reading;
 use crate::load::meter::Meter;
 use crate::load::pacing::{Clock, Time};

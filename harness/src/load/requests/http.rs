@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
+use regatta_os::allocation::{uncounted, uncounted_future};
 use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{HttpRequests, KEY_PLACEHOLDER, Load, NUMBER_PLACEHOLDER};
 use tokio::sync::Semaphore;
 
 use crate::behaviour::{Failure, LoadRequest, MakeRequest, Setup};
 use crate::http::{Pool, Request};
-use crate::load::allocation::{uncounted, uncounted_future};
 
 /// Of a load that sends at given times. With both ends in one process, that is half of the usual limit on open files.
 const CONNECTIONS_DEFAULT: u64 = 256;

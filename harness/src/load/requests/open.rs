@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::requester::Requester;
-use crate::load::allocation::uncounted;
 use crate::load::error::LoadError;
 use crate::load::intervals::histogram;
 use crate::load::open::{Answers, Schedule, Sent};

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{Load, RequestClient, Requests};
 
@@ -15,7 +16,6 @@ use super::http;
 use super::keys::KeyDraw;
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
 use crate::http::{ON_PASS_OVER, OnPassOver};
-use crate::load::allocation::uncounted;
 use crate::load::error::LoadError;
 use crate::load::source::place;
 

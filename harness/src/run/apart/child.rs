@@ -10,6 +10,8 @@ use std::sync::{Arc, Barrier};
 use std::thread;
 use std::time::Duration;
 
+use regatta_os::files::has_failed_call;
+use regatta_os::platform;
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, Words, load_stored};
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -19,9 +21,7 @@ use tokio::sync::watch;
 use super::messages::{Order, Played};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
 use crate::behaviour::Behaviours;
-use crate::disk::files::has_failed_call;
 use crate::instrument::quieten_panics;
-use crate::platform;
 use crate::run::session::{Breakpoint, RunOptions, command};
 use crate::run::verdict::RunReport;
 

@@ -6,14 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_os::files::Crash;
+use regatta_os::files::{Waiting, Write};
 use regatta_scenario::model::{Fault, FaultKind, NodeFault, Sides, Target};
 use regatta_text::name_text;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
 use super::injector::FaultInjector;
-use crate::disk::files::Crash;
-use crate::disk::{Waiting, Write};
 use crate::run::session::{FaultOrigin, Session, StepError};
 
 /// How long a fault waits for its write at most.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use regatta_os::files::Crash;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
@@ -12,7 +13,6 @@ use regatta_scenario::model::{
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::disk::files::Crash;
 use crate::fault::network::{Key, Pairs, Rule};
 use crate::history::EventKind;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};

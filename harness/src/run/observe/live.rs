@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use regatta_os::system;
 use regatta_scenario::document::live::{
     Belief, FRAME_NAMES_MAX, Frame, NodeState, PathState, RunState, Stage, Update,
 };
@@ -19,7 +20,6 @@ use rustix::process::{Signal, kill_process};
 use super::views::Views;
 use crate::fault::network::Rule;
 use crate::run::session::{Session, StepOutcome, command};
-use crate::system;
 use crate::world::NodeView;
 
 /// The time between two frames if nothing happens, and the same while a load needs the machine.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::value::{map, record};
 use regatta_scenario::condition::{self, Condition, ConditionError, Observation, Undecided};
@@ -26,7 +27,6 @@ use super::snapshot;
 use super::views::{Observer, Views, view_text};
 use super::waits::{Waits, ask_labels};
 use crate::history::EventKind;
-use crate::load::allocation::uncounted;
 use crate::run::session::Session;
 use crate::world::{NodeView, conditions};
 

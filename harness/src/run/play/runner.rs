@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use regatta::Pid;
+use regatta_os::system;
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Point, StartMode, Step, Tolerance};
@@ -24,7 +25,6 @@ use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
     judge_exits, judge_expectations, judge_violations, linear,
 };
-use crate::system;
 use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
 
 /// The timeout of a run that waits for a person or for other runs.

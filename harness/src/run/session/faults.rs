@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::files::Writes;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{Fault, FaultKind, NodeFault};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::disk::Writes;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, OWN};
 

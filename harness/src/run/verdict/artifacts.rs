@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta::{Incarnation, Pid};
+use regatta_os::files::CrashedDisks;
+use regatta_os::files::WriteCounts;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::WriteCounts;
-use crate::disk::files::CrashedDisks;
 use crate::fault::capture::Captured;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;

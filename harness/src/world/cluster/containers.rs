@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use regatta::Identity;
+use regatta_os::NodeIndex;
 
 use super::nodes::{Cluster, index_of};
-use crate::fault::network::NodeIndex;
 use crate::world::backend::ContainerChange;
 use crate::world::error::{NodeError, StartError};
 

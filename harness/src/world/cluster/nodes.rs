@@ -8,11 +8,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use regatta::Pid;
+use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Build;
 
 use crate::fault::emulator::Counts;
-use crate::fault::network::{Key, Network, NodeIndex, own_rules};
+use crate::fault::network::{Key, Network, own_rules};
 use crate::world::backend::{Alarm, Backend, Capture, Hook, NodeHandle, RunUsage};
 use crate::world::busy::{self, Busy};
 use crate::world::command::NodeCommand;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use regatta::Identity;
 use regatta::attach::{Listing, LocalNode};
+use regatta_os::files::temporary_folder;
 
 use super::nodes::{Cluster, no_identity, wrong_state};
-use crate::disk::temporary_folder;
 use crate::world::backend::NodeHandle;
 use crate::world::command::NodeCommand;
 use crate::world::error::{NodeError, StartError};

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Machine;
 use regatta_scenario::model::StartMode;
@@ -21,7 +22,6 @@ use super::image::Images;
 use super::leftovers::{Kind, Labels, operators_folder, sweep};
 use super::network::Network;
 use super::options::DockerOptions;
-use crate::fault::network::NodeIndex;
 use crate::world::backend::{Boxed, NodeLaunch};
 use crate::world::cluster::KeptNode;
 use crate::world::error::StartError;

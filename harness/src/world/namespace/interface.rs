@@ -6,9 +6,8 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
+use regatta_os::NodeIndex;
 use rustix::net::{RecvFlags, SendFlags, recv, send, sockopt};
-
-use crate::fault::network::NodeIndex;
 
 /// The nodes' network, which is not connected to any other. Its prefix has 16 bits.
 const NETWORK: [u8; 2] = [10, 77];

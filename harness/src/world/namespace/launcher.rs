@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use futures_util::future::ready;
 use parking_lot::Mutex;
+use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 
 use super::folder::RunFolder;
@@ -17,7 +18,7 @@ use super::interface::address_of;
 use super::machine::{Machine, Role};
 use super::switch::Switch;
 use crate::fault::emulator::Counts;
-use crate::fault::network::{Key, Network, NodeIndex};
+use crate::fault::network::{Key, Network};
 use crate::world::backend::{Boxed, Capture, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;

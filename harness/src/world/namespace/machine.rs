@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::ready;
 use parking_lot::Mutex;
+use regatta_os::NodeIndex;
 use rustix::io::retry_on_intr;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{
@@ -22,7 +23,6 @@ use rustix::process::Signal;
 use super::enter::Entrance;
 use super::switch::{Port, Switch};
 use super::{interface, usage};
-use crate::fault::network::NodeIndex;
 use crate::world::backend::{Boxed, Usage};
 use crate::world::process::Enclosure;
 

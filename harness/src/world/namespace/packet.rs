@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use crate::sockets::TcpHeader;
+use regatta_os::sockets::TcpHeader;
 
 pub(super) const ETHERNET_HEADER_BYTES: usize = 14;
 const TCP: u8 = 6;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use regatta_os::NodeIndex;
+use regatta_os::platform;
 use regatta_scenario::random::Random;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
@@ -16,8 +18,7 @@ use super::interface::{self, is_for_all, node_at};
 use super::packet::{ETHERNET_HEADER_BYTES, Headers, Protocol};
 use crate::fault::capture::{Capture, Captured, ServicePacket};
 use crate::fault::emulator::{Counts, NetworkEmulator, PacketFate};
-use crate::fault::network::{Key, Network, NodeIndex};
-use crate::platform;
+use crate::fault::network::{Key, Network};
 use crate::world::backend::{self, SwitchUsage};
 use crate::world::udp::CAPTURE_BYTES;
 

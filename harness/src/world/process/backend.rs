@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::Identity;
+use regatta_os::platform;
 use regatta_scenario::model::Build;
 use regatta_scenario::name_text;
 
@@ -16,7 +17,6 @@ use super::monotonic::monotonic_ns;
 use super::protocol::{NodeSpec, STARTED, ToNode};
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
-use crate::platform;
 use crate::world::backend::{Backend, Boxed, Capture, NodeControl, NodeHandle, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;

@@ -8,10 +8,11 @@ use std::process::Child;
 use std::sync::Arc;
 
 use futures_util::future::ready;
+use regatta_os::NodeIndex;
 use rustix::process::Signal;
 
 use crate::fault::emulator::Counts;
-use crate::fault::network::{Key, Network, NodeIndex};
+use crate::fault::network::{Key, Network};
 use crate::world::backend::{Boxed, Capture, ContainerChange, NodeLaunch, RunUsage};
 use crate::world::error::{NodeError, StartError};
 

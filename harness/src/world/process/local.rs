@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use futures_util::future::ready;
+use regatta_os::NodeIndex;
+use regatta_os::platform;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::launcher::{Enclosure, Launched, Launcher};
 use super::protocol::NODE_VARIABLE;
-use crate::fault::network::NodeIndex;
-use crate::platform;
 use crate::world::backend::{Boxed, NodeLaunch};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::{Identity, Runtime, SystemClock};
+use regatta_os::platform;
 use regatta_scenario::load_stored;
 use rustix::process::{Signal, getpid, getppid, kill_process};
 use tokio::io::AsyncReadExt as _;
@@ -31,7 +32,6 @@ use crate::fault::network::Key;
 use crate::fault::socket::Tap;
 use crate::history::{Recorder, enter_for_good, subscriber};
 use crate::instrument::ThreadObserver;
-use crate::platform;
 use crate::program::Frozen;
 use crate::world::backend::NodeLaunch;
 use crate::world::busy;

@@ -14,12 +14,12 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use regatta_os::system::start::{self, Following, Start};
+use regatta_os::system::{self, Entered, Escape};
 use tokio::runtime::Builder;
 
 use super::system::SimSystem;
 use crate::history::{current_node, enter_for_good};
-use crate::system::start::{self, Following, Start};
-use crate::system::{self, Entered, Escape};
 
 /// How long the simulation waits for a thread, in real time. One that takes longer may be polling for what async code does.
 const PATIENCE: Duration = Duration::from_secs(3);

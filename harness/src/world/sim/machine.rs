@@ -14,6 +14,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::sockets::{EventLoop, LOOK_EVERY, PollerId};
+use regatta_os::system;
+use regatta_os::system::start::{self, Following, Start};
 use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime, RuntimeMetrics};
 
@@ -21,9 +24,6 @@ use super::system::{SimSystem, TICK_NS};
 use super::task_order::{self, EVENT_INTERVAL, TaskOrder};
 use crate::history::{Entered, enter};
 use crate::instrument::end_on_node;
-use crate::sockets::{EventLoop, LOOK_EVERY, PollerId};
-use crate::system;
-use crate::system::start::{self, Following, Start};
 
 /// How often a runtime asks for events in one step, before others get their turn. It polls up to 61 tasks in between.
 const POLLS_IN_STEP: u32 = 8;

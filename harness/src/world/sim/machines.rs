@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::system::start::Start;
 use regatta_scenario::random::Random;
 use tokio::runtime::Builder;
 
 use super::machine::{Machine, MachineId, NextStep, Pending};
 use super::system::{SimSystem, TICK_NS};
-use crate::system::start::Start;
 
 /// Makes the builder of a runtime whose threads belong to the simulation.
 pub(super) type NewBuilder = Box<dyn Fn(Option<Arc<Start>>) -> Builder + Send + Sync>;

@@ -8,7 +8,7 @@
 //! - Datagrams and the timers of the nodes' loops are events in a queue, in nanoseconds. Processes use the
 //!   timers of tokio, with a resolution of a millisecond; those fire before the events of
 //!   the same millisecond.
-//! - Each node has a tokio runtime and [sockets](crate::sockets) of its own, a [machine]. The runtime of the harness has the paused
+//! - Each node has a tokio runtime and [sockets](regatta_os::sockets) of its own, a [machine]. The runtime of the harness has the paused
 //!   clock, and moves it to the next timer of any machine. Where the C library allows no machines, all nodes share that runtime.
 //!   With `task_order = "seeded"`, the seed varies the [order of a machine's tasks](task_order).
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.

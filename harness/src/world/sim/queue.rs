@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::task::Waker;
 
+use regatta_os::sockets::{Packet, SocketId};
+
 use super::network::{InFlight, TcpEvent};
-use crate::sockets::{Packet, SocketId};
 
 /// What happens at a moment.
 pub(super) enum SimEvent {

@@ -7,6 +7,8 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use regatta_os::sockets::{Output, Remark};
+use regatta_os::system::{self, start::Start};
 use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, RuntimeMetrics};
 use tokio::sync::oneshot;
@@ -24,8 +26,6 @@ use super::threads::SimThreads;
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
-use crate::sockets::{Output, Remark};
-use crate::system::{self, start::Start};
 use crate::world::backend::Alarm;
 use crate::world::pulse::Pulse;
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use regatta::Clock;
+use regatta_os::sockets::{Output, Sockets, losses};
+use regatta_os::system::{self, Escape, Escapes, Simulated, start};
 use regatta_scenario::random::Random;
 
 use super::blocking::{self, BlockingPool};
 use super::task_order::may_take_budget;
 use crate::history::{Spawners, current_node};
-use crate::sockets::{Output, Sockets, losses};
-use crate::system::{self, Escape, Escapes, Simulated, start};
 use crate::world::clock::NodeClock;
 
 /// When every simulation starts, in microseconds since 1970: 2026-01-01.

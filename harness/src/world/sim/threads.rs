@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use regatta_os::system::threads::{
+    Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot,
+};
+use regatta_os::system::{probe_for_spin_lock, real};
+use regatta_os::threads::{Preemption, Threads};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::TaskOrder;
 use regatta_scenario::random::Random;
@@ -11,9 +16,6 @@ use super::queue::{EventKey, SimEvent};
 use super::simulation::Sim;
 use crate::disk::sync_times;
 use crate::history::enter_for_good;
-use crate::system::threads::{Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot};
-use crate::system::{probe_for_spin_lock, real};
-use crate::threads::{Preemption, Threads};
 
 /// Gives a thread the log and the observers of the run.
 pub(super) type Adopt = Arc<dyn Fn() + Send + Sync>;

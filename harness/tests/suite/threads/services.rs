@@ -166,7 +166,7 @@ fn lost_update() -> io::Result<()> {
 /// Makes the call that the compiler puts into instrumented code. The command's own tests build such code.
 #[inline(never)]
 fn pass_places() {
-    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
     {
         unsafe extern "C" {
             safe fn __sanitizer_cov_trace_pc();

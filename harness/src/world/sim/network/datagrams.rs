@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use regatta::net::{EcnCodepoint, Received, Route, StreamEvent, Transmit};
+use regatta_os::NodeIndex;
+use regatta_os::sockets::address_of;
 
 use super::streams::StreamTable;
 use crate::fault::capture::Capture;
 use crate::fault::emulator::{NetworkEmulator, PacketFate};
-use crate::fault::network::{NodeIndex, OWN};
+use crate::fault::network::OWN;
 use crate::history::Digest;
 use crate::load::SocketCounts;
-use crate::sockets::address_of;
 
 /// The latency without any rule: about that of loopback with a wake-up.
 pub(super) const LATENCY_NS: u64 = 50_000;

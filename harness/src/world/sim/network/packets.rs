@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use regatta_os::sockets::{Body, Packet, SEGMENT_BYTES};
+
 use super::datagrams::{DATAGRAM_BYTES_MAX, LATENCY_NS, Network};
 use crate::fault::capture::{Captured, ServicePacket};
 use crate::fault::emulator::PacketFate;
 use crate::fault::network::{Key, OWN};
-use crate::sockets::{Body, Packet, SEGMENT_BYTES};
 
 /// About the bytes of a TCP header with timestamps, beyond those of a UDP header.
 const TCP_HEADER_BYTES: usize = 24;

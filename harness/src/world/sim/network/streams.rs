@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use regatta::net::{Received, Route, StreamCommand, StreamEvent, Transmit};
+use regatta_os::NodeIndex;
 
 use super::datagrams::{LATENCY_NS, Network, SocketId};
 use super::pipe::{Pipe, SEGMENT_BYTES, Transmission};
 use crate::fault::emulator::NetworkEmulator;
-use crate::fault::network::NodeIndex;
 
 /// All streams.
 #[derive(Default)]

@@ -1,0 +1,48 @@
+//! The real files below `Setup::data_path` in a simulation, and what a crash or a power cut leaves of them.
+//!
+//! The kernel holds the files, so the service reads, maps and locks them as usual. The harness follows the calls that change
+//! or sync them, and keeps a model of what is durable. At a crash it builds the folder anew from that model, with new inodes.
+//! The destructors of the node run before that, and reach only the old folder. `docs/DISKS.md` says what the model promises.
+//!
+//! The model may keep more than a real disk would, but must never lose what a sync has covered. So a change that the harness
+//! has not seen is found by comparing, and a sync that it cannot see turns power cuts off, with a note.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `pages` | the bytes of a file |
+//! | `content` | which of them are durable |
+//! | `names` | which entries of the folders are durable |
+//! | `survival` | draws how many unsynced changes a power cut keeps |
+//! | `tree` | a copy of a folder, which can be written back |
+//! | `disk` | keeps the model of one node's folder in step with the kernel |
+//! | `nodes` | the disks of a run, their crashes, and what the report says about them |
+//! | `calls` | what each system call does to a disk |
+//! | `lookup`, `mappings` | which disk and which file a call concerns |
+//! | `life` | what the code of a node may still do after its crash |
+//! | `writes` | the faults that wait for a write, or let it fail |
+//! | `temporary` | the temporary folders of a run |
+
+mod calls;
+mod content;
+mod disk;
+mod life;
+mod lookup;
+mod mappings;
+mod names;
+mod nodes;
+mod pages;
+mod survival;
+mod temporary;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod writes;
+
+pub(crate) use calls::{At, Call, Caller, SlowSyncs};
+pub(crate) use life::Life;
+pub use life::has_failed_call;
+pub(crate) use lookup::{are_followed, cannot_see};
+pub(crate) use mappings::Mapping;
+pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
+pub use temporary::{temporary_folder, without_temporary_names};
+pub use writes::{Waiting, Write, WriteCounts, Writes};

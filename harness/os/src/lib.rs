@@ -1,0 +1,33 @@
+//! The operating system of a simulation: its clocks, randomness, sockets, threads and files.
+//!
+//! This crate is internal to `regatta-harness`, and any release may change its API. It knows neither scenarios nor the runtime.
+//!
+//! | Layer | Modules | Job |
+//! |---|---|---|
+//! | the front end | [`system`] | defines functions of the C library again, and turns their calls into calls of the models |
+//! | the models | [`sockets`], [`threads`], [`files`] | decide what each call does |
+//! | the real machine | [`platform`], [`allocation`] | processes, memory and signals of the program itself |
+//!
+//! No model uses `system`, so another front end can drive the same models.
+
+pub mod allocation;
+#[cfg_attr(
+    not(all(shared_glibc, not(regatta_portable))),
+    expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
+)]
+pub mod files;
+pub mod platform;
+#[cfg_attr(
+    not(all(shared_glibc, not(regatta_portable))),
+    expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
+)]
+pub mod sockets;
+pub mod system;
+#[cfg_attr(
+    not(all(shared_glibc, not(regatta_portable))),
+    expect(dead_code, reason = "only the functions of glibc call all of it")
+)]
+pub mod threads;
+
+/// The place of a node among all nodes of a run.
+pub type NodeIndex = usize;

@@ -1,0 +1,12 @@
+//! The resources that this OS process has used, as every Unix counts them.
+
+use std::mem::MaybeUninit;
+
+pub fn usage() -> libc::rusage {
+    let mut usage = MaybeUninit::zeroed();
+    // SAFETY: all-zero is a valid rusage, and the call writes only within it; it cannot fail for this process.
+    unsafe {
+        libc::getrusage(libc::RUSAGE_SELF, usage.as_mut_ptr());
+        usage.assume_init()
+    }
+}

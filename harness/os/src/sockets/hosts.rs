@@ -1,0 +1,144 @@
+//! The names and addresses of the nodes, and which of them a packet goes to.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
+
+use rustix::io::Errno;
+
+use super::options::Protocol;
+use crate::NodeIndex;
+
+/// The address of a node. It is in the loopback range, so a real socket that is given it cannot leave the machine.
+pub const fn address_of(node: NodeIndex) -> Ipv4Addr {
+    Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + node as u32)
+}
+
+/// The machines of all nodes.
+#[derive(Default)]
+pub struct Hosts {
+    by_name: BTreeMap<String, NodeIndex>,
+    /// By index. A host without power answers nothing.
+    has_power: Vec<bool>,
+    /// The hosts that have ever bound an address such as `127.0.0.1:7001` or `0.0.0.0:7001`, the latest last.
+    local_ports: BTreeMap<(Protocol, SocketAddr), Vec<NodeIndex>>,
+    /// How many ports were chosen. All hosts share this count, so their choices seldom meet in `local_ports`.
+    ports_chosen: usize,
+}
+
+impl Hosts {
+    /// Adds the host with the next index.
+    pub fn add(&mut self, name: &str) {
+        self.by_name.insert(name.to_owned(), self.has_power.len());
+        self.has_power.push(true);
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Option<NodeIndex> {
+        self.by_name.get(name).copied()
+    }
+
+    pub(super) fn name(&self, host: NodeIndex) -> Option<&str> {
+        self.by_name.iter().find(|(_, index)| **index == host).map(|(name, _)| name.as_str())
+    }
+
+    pub(super) fn has_power(&self, host: NodeIndex) -> bool {
+        self.has_power[host]
+    }
+
+    pub fn set_power(&mut self, host: NodeIndex, has_power: bool) {
+        self.has_power[host] = has_power;
+    }
+
+    fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
+        let IpAddr::V4(ip) = ip else { return None };
+        let index = ip.to_bits().checked_sub(FIRST_ADDRESS.to_bits())? as usize;
+        (index < self.has_power.len()).then_some(index)
+    }
+
+    /// Whether every host has this address, as it has 127.0.0.1.
+    pub(super) fn is_local(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() && self.at(ip).is_none()
+    }
+
+    pub(super) fn can_bind(&self, host: NodeIndex, ip: IpAddr) -> bool {
+        ip.is_unspecified() || self.is_local(ip) || self.at(ip) == Some(host)
+    }
+
+    /// Notes that a host receives at this address.
+    pub(super) fn has_bound(&mut self, host: NodeIndex, protocol: Protocol, address: SocketAddr) {
+        if address.ip().is_unspecified() || self.is_local(address.ip()) {
+            let hosts = self.local_ports.entry((protocol, address)).or_default();
+            hosts.retain(|other| *other != host);
+            hosts.push(host);
+        }
+    }
+
+    /// Whether any host has ever bound an address such as `127.0.0.1:7001`, or a wildcard with its port.
+    pub(super) fn was_bound(&self, protocol: Protocol, address: SocketAddr) -> bool {
+        let ips = [address.ip(), Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+        ips.into_iter()
+            .any(|ip| self.local_ports.contains_key(&(protocol, SocketAddr::new(ip, address.port()))))
+    }
+
+    /// Whether a host has bound the TCP port of one of its own addresses at 127.0.0.1 or `::1`, and never at a wildcard.
+    pub(super) fn has_bound_only_loopback(&self, host: NodeIndex, address: SocketAddr) -> bool {
+        let has_bound = |ip: IpAddr| {
+            let hosts = self.local_ports.get(&(Protocol::Tcp, SocketAddr::new(ip, address.port())));
+            hosts.is_some_and(|hosts| hosts.contains(&host))
+        };
+        !self.is_local(address.ip())
+            && (has_bound(Ipv4Addr::LOCALHOST.into()) || has_bound(Ipv6Addr::LOCALHOST.into()))
+            && !(has_bound(Ipv4Addr::UNSPECIFIED.into()) || has_bound(Ipv6Addr::UNSPECIFIED.into()))
+    }
+
+    /// The host that gets a packet. `is_bound_here` tells whether the sender's own host has a socket for the address.
+    ///
+    /// A port of 127.0.0.1 that only another host has bound leads to that host. Many services are configured that way to run as a
+    /// cluster on one machine, and that configuration works in the other worlds too.
+    pub(super) fn route(
+        &self,
+        from: NodeIndex,
+        protocol: Protocol,
+        to: SocketAddr,
+        is_bound_here: bool,
+    ) -> Result<NodeIndex, Errno> {
+        if !self.is_local(to.ip()) {
+            return self.at(to.ip()).ok_or(Errno::NETUNREACH);
+        }
+        let hosts_at = |ip: IpAddr| self.local_ports.get(&(protocol, SocketAddr::new(ip, to.port())));
+        let exact = hosts_at(to.ip()).map(Vec::as_slice);
+        // If several hosts have a port on all of their addresses, each has its own.
+        let wildcards =
+            [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].into_iter().filter_map(hosts_at);
+        let only = || wildcards.map(Vec::as_slice).find(|all| all.len() == 1);
+
+        let others = exact.or_else(only).filter(|all| !is_bound_here && !all.contains(&from));
+        Ok(others.and_then(|all| all.last().copied()).unwrap_or(from))
+    }
+
+    /// The address from which a host sends, if its socket has none.
+    pub(crate) fn source(&self, from: NodeIndex, to: IpAddr) -> IpAddr {
+        match to {
+            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+            IpAddr::V4(_) if self.is_local(to) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V4(_) => address_of(from).into(),
+        }
+    }
+
+    /// The next port that `is_free`, for a socket that has asked for none.
+    pub(super) fn choose_port(&mut self, is_free: impl Fn(u16) -> bool) -> Result<u16, Errno> {
+        let count = EPHEMERAL_PORTS.len();
+        for _ in 0..count {
+            let port = EPHEMERAL_PORTS.start() + (self.ports_chosen % count) as u16;
+            self.ports_chosen += 1;
+            if is_free(port) {
+                return Ok(port);
+            }
+        }
+        Err(Errno::ADDRNOTAVAIL)
+    }
+}
+
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
+/// The default of `net.ipv4.ip_local_port_range`.
+pub(super) const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;

@@ -1,0 +1,199 @@
+//! `epoll`: which sockets each event loop has yet to be told about.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::RawFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::descriptors::PipeId;
+use super::stack::SocketId;
+use crate::threads::{Key, Threads};
+
+/// How often real descriptors are looked at, in virtual time.
+pub const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+/// The event loop of a node's tokio runtime.
+pub trait EventLoop: Send + Sync {
+    /// One of its sockets has changed.
+    fn wake(&self);
+
+    /// It has asked for events. A real loop without any would now wait for `timeout`, or for ever.
+    fn has_polled(&self, has_events: bool, timeout: Option<Duration>);
+
+    /// It has registered a descriptor that is not simulated, and whose events wake nothing.
+    fn watches_real_descriptor(&self);
+}
+
+/// What a socket is ready for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Readiness {
+    pub(crate) is_readable: bool,
+    pub(crate) is_writable: bool,
+    pub(crate) is_read_closed: bool,
+    /// In both directions.
+    pub(crate) is_closed: bool,
+    pub(crate) has_error: bool,
+}
+
+/// Numbers the event loops of a simulation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PollerId(u64);
+
+impl PollerId {
+    pub(crate) const fn key(self) -> Key {
+        Key::Poller(self.0)
+    }
+}
+
+/// The event loop of a runtime that the service has built. Its thread waits in `epoll_wait`.
+struct WaitingThreads(Arc<Threads>, Key);
+
+impl EventLoop for WaitingThreads {
+    fn wake(&self) {
+        self.0.wake(self.1, usize::MAX);
+    }
+
+    fn has_polled(&self, _has_events: bool, _timeout: Option<Duration>) {}
+
+    fn watches_real_descriptor(&self) {
+        self.wake();
+    }
+}
+
+/// What `epoll_ctl` was given for a descriptor.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Registration {
+    pub(crate) poller: PollerId,
+    pub(crate) descriptor: RawFd,
+    pub(crate) events: u32,
+    pub(crate) token: u64,
+}
+
+#[derive(Default)]
+pub struct Pollers {
+    all: BTreeMap<PollerId, Poller>,
+    registrations: BTreeMap<SocketId, Vec<Registration>>,
+    /// The pollers that the kernel tells about each pipe, with the descriptor that they have registered.
+    of_pipes: BTreeMap<PipeId, Vec<(PollerId, RawFd)>>,
+    added: u64,
+    /// The poller whose runtime is being built. It gets the `epoll` that is made meanwhile.
+    pub building: Option<PollerId>,
+}
+
+pub(crate) struct Poller {
+    pub(crate) event_loop: Arc<dyn EventLoop>,
+    pub(crate) has_real_descriptors: bool,
+    /// Whether threads wait for it. The simulation steps the runtime of any other poller.
+    is_for_threads: bool,
+    changed: BTreeSet<SocketId>,
+}
+
+impl Pollers {
+    pub fn add(&mut self, event_loop: Arc<dyn EventLoop>) -> PollerId {
+        self.added += 1;
+        let id = PollerId(self.added);
+        let poller = Poller {
+            event_loop,
+            has_real_descriptors: false,
+            is_for_threads: false,
+            changed: BTreeSet::new(),
+        };
+        self.all.insert(id, poller);
+        id
+    }
+
+    pub(crate) fn add_for_threads(&mut self, threads: Arc<Threads>) -> PollerId {
+        let id = self.add(Arc::new(WaitingThreads(threads, PollerId(self.added + 1).key())));
+        self.all.entry(id).and_modify(|poller| poller.is_for_threads = true);
+        id
+    }
+
+    pub(crate) fn is_for_threads(&self, id: PollerId) -> bool {
+        self.all.get(&id).is_some_and(|poller| poller.is_for_threads)
+    }
+
+    pub fn remove(&mut self, id: PollerId) {
+        self.all.remove(&id);
+    }
+
+    pub(crate) fn get_mut(&mut self, id: PollerId) -> Option<&mut Poller> {
+        self.all.get_mut(&id)
+    }
+
+    pub(crate) fn register(&mut self, socket: SocketId, registration: Registration) {
+        self.deregister_from(socket, registration.poller, registration.descriptor);
+        self.registrations.entry(socket).or_default().push(registration);
+        self.notify(socket);
+    }
+
+    /// Removes a descriptor from all pollers.
+    pub(super) fn deregister(&mut self, socket: SocketId, descriptor: RawFd) {
+        self.remove_registrations(socket, |it| it.descriptor == descriptor);
+    }
+
+    pub(crate) fn deregister_from(&mut self, socket: SocketId, poller: PollerId, descriptor: RawFd) {
+        self.remove_registrations(socket, |it| (it.poller, it.descriptor) == (poller, descriptor));
+    }
+
+    fn remove_registrations(&mut self, socket: SocketId, is_meant: impl Fn(&Registration) -> bool) {
+        let Some(registrations) = self.registrations.get_mut(&socket) else { return };
+        registrations.retain(|registration| !is_meant(registration));
+        if registrations.is_empty() {
+            self.registrations.remove(&socket);
+        }
+    }
+
+    /// A poller stays listed until the descriptor is closed, because a needless wake-up does no harm.
+    pub(crate) fn register_pipe(&mut self, pipe: PipeId, poller: PollerId, descriptor: RawFd) {
+        let pollers = self.of_pipes.entry(pipe).or_default();
+        if !pollers.contains(&(poller, descriptor)) {
+            pollers.push((poller, descriptor));
+        }
+    }
+
+    pub(super) fn deregister_pipe(&mut self, pipe: PipeId, descriptor: RawFd) {
+        let Some(pollers) = self.of_pipes.get_mut(&pipe) else { return };
+        pollers.retain(|(_, other)| *other != descriptor);
+        if pollers.is_empty() {
+            self.of_pipes.remove(&pipe);
+        }
+    }
+
+    pub(super) fn notify_pipe(&self, pipe: PipeId) {
+        let pollers = self.of_pipes.get(&pipe).into_iter().flatten().filter_map(|(id, _)| self.all.get(id));
+        pollers.for_each(|poller| poller.event_loop.wake());
+    }
+
+    /// The poller is to look at a socket again at its next call, as for a registration that is level-triggered.
+    pub(crate) fn keep_changed(&mut self, id: PollerId, socket: SocketId) {
+        self.all.entry(id).and_modify(|poller| _ = poller.changed.insert(socket));
+    }
+
+    pub(crate) fn is_registered(&self, socket: SocketId) -> bool {
+        self.registrations.contains_key(&socket)
+    }
+
+    pub(super) fn notify(&mut self, socket: SocketId) {
+        for registration in self.registrations.get(&socket).into_iter().flatten() {
+            if let Some(poller) = self.all.get_mut(&registration.poller) {
+                poller.changed.insert(socket);
+                poller.event_loop.wake();
+            }
+        }
+    }
+
+    /// Takes the changed sockets of a poller that fit into `count_max` events, each with its registration.
+    pub(crate) fn take_changed(&mut self, id: PollerId, count_max: usize) -> Vec<(SocketId, Registration)> {
+        let mut taken = Vec::new();
+        let Some(poller) = self.all.get_mut(&id) else { return taken };
+        while let Some(&socket) = poller.changed.first() {
+            let registrations = self.registrations.get(&socket).map_or(&[][..], Vec::as_slice);
+            if taken.len() + registrations.len() > count_max {
+                break;
+            }
+            poller.changed.pop_first();
+            taken.extend(registrations.iter().filter(|it| it.poller == id).map(|it| (socket, *it)));
+        }
+        taken
+    }
+}

@@ -1,0 +1,238 @@
+//! Turns the number and the arguments of a system call into a [`Call`], and lets the model of the disk answer it.
+
+use std::ffi::{CStr, OsStr, c_int, c_long, c_void};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+use std::{io, slice};
+
+use libc::{AT_FDCWD, iovec};
+use rustix::io::Errno;
+
+use super::super::posix::{self, original};
+use super::super::redefine::Answer;
+use crate::files::{At, Call, Caller, Life, SlowSyncs, are_followed, cannot_see};
+use crate::system::{real, start, threads};
+use crate::threads::Reason;
+
+/// The calls that [`answer`] may answer, apart from `mmap`.
+pub(super) const FOLLOWED: &[c_long] = &[
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_pwrite64,
+    libc::SYS_pwritev,
+    libc::SYS_pwritev2,
+    libc::SYS_ftruncate,
+    libc::SYS_truncate,
+    libc::SYS_fallocate,
+    libc::SYS_fsync,
+    libc::SYS_fdatasync,
+    libc::SYS_msync,
+    libc::SYS_syncfs,
+    libc::SYS_sync,
+    libc::SYS_openat,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_open,
+    libc::SYS_mkdirat,
+    libc::SYS_symlinkat,
+    libc::SYS_linkat,
+    SYS_RENAMEAT,
+    libc::SYS_renameat2,
+    libc::SYS_unlinkat,
+    libc::SYS_io_uring_setup,
+    libc::SYS_io_setup,
+];
+
+/// The crate `libc` lacks it for Arm.
+const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
+/// The kernel refuses more parts in one write.
+const PARTS_MAX: c_long = 1024;
+/// `msync` refuses an address that is not the start of a page, and no page is smaller.
+const PAGE_BYTES_MIN: c_long = 4096;
+
+/// Answers a system call if it concerns the real files of a simulated node. Missing arguments are zeros.
+///
+/// # Safety
+/// The arguments are right for that call.
+#[inline]
+pub(in crate::system::symbols) unsafe fn answer<const N: usize>(
+    number: c_long,
+    given: [c_long; N],
+) -> Answer {
+    let is_ring = number == libc::SYS_io_uring_setup || number == libc::SYS_io_setup;
+    let is_followed =
+        start::with(|start| are_followed(Some(&start.life))).unwrap_or_else(|| are_followed(None));
+
+    let mut arguments = [0; 6];
+    arguments[..N].copy_from_slice(&given);
+    // SAFETY: as the caller says.
+    if number == libc::SYS_openat && threads::is_member() && unsafe { is_own_cgroup(arguments[1]) } {
+        return Some(Err(Errno::NOENT));
+    }
+
+    // SAFETY: as the caller says.
+    let answer = unsafe {
+        if is_ring {
+            Some(set_up_ring(number, arguments))
+        } else {
+            is_followed.then(|| follow(number, arguments)).flatten()
+        }
+    };
+
+    // A sync is slow without the model too. So a run keeps its timing when `shrink` removes its power cuts, and the threads of
+    // a node that has just crashed come to rest.
+    if [libc::SYS_fsync, libc::SYS_fdatasync].contains(&number) && (answer.is_none() || start::has_crashed())
+    {
+        threads::sync_times().into_iter().flatten().for_each(sleep_in_sync);
+    }
+    answer
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn set_up_ring(number: c_long, arguments: [c_long; 6]) -> Result<isize, Errno> {
+    // SAFETY: as the caller says.
+    let result = unsafe { perform(number, arguments) };
+    // A library that only probes, and is refused, goes on with ordinary calls.
+    result.inspect(|_| real(|| cannot_see("what io_uring or asynchronous I/O writes and syncs")))
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
+    let [a, b, c, d, _, f] = arguments;
+    let descriptor = a as c_int;
+    let parts: Vec<&[u8]>;
+
+    // SAFETY: as the caller says.
+    let call = unsafe {
+        match number {
+            libc::SYS_write | libc::SYS_pwrite64 => {
+                let offset = (number == libc::SYS_pwrite64).then_some(d as u64);
+                Call::Write { descriptor, offset, parts: &[list(b, c)?], flags: 0 }
+            }
+            libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 if c <= PARTS_MAX => {
+                let bytes = |part: &iovec| list(part.iov_base as c_long, part.iov_len as c_long);
+                parts = list(b, c)?.iter().map(bytes).collect::<Option<_>>()?;
+                // For `pwritev2`, -1 means the position of the descriptor.
+                let offset = u64::try_from(d).ok().filter(|_| number != libc::SYS_writev);
+                let flags = if number == libc::SYS_pwritev2 { flags_of_write(f as c_int) } else { 0 };
+                Call::Write { descriptor, offset, parts: &parts, flags }
+            }
+            libc::SYS_ftruncate => Call::Truncate(descriptor),
+            libc::SYS_truncate => Call::Other(at(AT_FDCWD.into(), a)?),
+            // Other modes punch holes or move data. Those changes are found by comparing.
+            libc::SYS_fallocate if b as c_int & !libc::FALLOC_FL_KEEP_SIZE == 0 => {
+                Call::Allocate(descriptor, u64::try_from(c.checked_add(d)?).ok()?)
+            }
+
+            libc::SYS_fsync | libc::SYS_fdatasync => Call::Sync(descriptor),
+            libc::SYS_msync if c as c_int & libc::MS_SYNC != 0 && a % PAGE_BYTES_MIN == 0 => {
+                Call::SyncMemory(a as u64..(a as u64).checked_add(b as u64)?)
+            }
+            libc::SYS_sync | libc::SYS_syncfs => Call::SyncAll,
+            libc::SYS_mmap if d as c_int & (libc::MAP_SHARED | libc::MAP_ANONYMOUS) == libc::MAP_SHARED => {
+                Call::Map(arguments[4] as c_int)
+            }
+
+            libc::SYS_openat => Call::Open(at(a, b)?, c as c_int),
+            #[cfg(target_arch = "x86_64")]
+            libc::SYS_open => Call::Open(at(AT_FDCWD.into(), a)?, b as c_int),
+            libc::SYS_mkdirat => Call::Create(at(a, b)?),
+            libc::SYS_symlinkat => Call::Create(at(b, c)?),
+            libc::SYS_linkat => Call::Link(at(a, b)?, at(c, d)?),
+            SYS_RENAMEAT | libc::SYS_renameat2 => Call::Rename(at(a, b)?, at(c, d)?),
+            libc::SYS_unlinkat => Call::Remove(at(a, b)?),
+            _ => return None,
+        }
+    };
+
+    let perform = |length: Option<usize>| {
+        let mut arguments = arguments;
+        // Only a write with one buffer is made shorter.
+        let mut part;
+        if let Some(length) = length {
+            if [libc::SYS_write, libc::SYS_pwrite64].contains(&number) {
+                arguments[2] = length as c_long;
+            } else {
+                // SAFETY: the list has one part.
+                part = unsafe { *(b as *const iovec) };
+                part.iov_len = length;
+                arguments[1] = (&raw const part) as c_long;
+            }
+        }
+        // SAFETY: as the caller says.
+        unsafe { perform(number, arguments) }
+    };
+    make(&call, &perform)
+}
+
+fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>) -> Answer {
+    let changes_content =
+        matches!(call, Call::Write { .. } | Call::Truncate(_) | Call::Allocate(..) | Call::Open(..));
+    // `SystemTime::now` could cost a thread its turn, in the middle of a call.
+    let now =
+        || posix::simulated(|system| SystemTime::UNIX_EPOCH + system.wall()).unwrap_or_else(SystemTime::now);
+    let now = if changes_content { now() } else { SystemTime::UNIX_EPOCH };
+    let node = posix::simulated(|system| system.node()).flatten();
+
+    let slow_syncs = SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync };
+    let make =
+        |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, slow_syncs });
+    real(|| start::with(|start| make(Some(&start.life))).unwrap_or_else(|| make(None)))
+}
+
+/// Whether a path leads to the quota of the real container. Runtimes and pools would take their number of threads from it.
+///
+/// # Safety
+/// The path ends with a zero, unless it is null.
+unsafe fn is_own_cgroup(path: c_long) -> bool {
+    // SAFETY: as the caller says.
+    unsafe { at(AT_FDCWD.into(), path) }.is_some_and(|At(_, path)| path == Path::new("/proc/self/cgroup"))
+}
+
+fn sleep_in_sync(time: Duration) {
+    threads::sleep(time, Reason::Sync);
+}
+
+/// Makes a system call from the code of glibc, where it is not trapped.
+///
+/// # Safety
+/// The arguments are right for that call.
+pub(super) unsafe fn perform(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> Result<isize, Errno> {
+    // SAFETY: the type is that of the function, and the caller answers for the arguments.
+    let result = unsafe {
+        original!(c"syscall" as unsafe extern "C" fn(c_long, ...) -> c_long)(number, a, b, c, d, e, f)
+    };
+    if result == -1 {
+        return Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO));
+    }
+    Ok(result as isize)
+}
+
+/// The flags of `pwritev2` as those of `open`.
+const fn flags_of_write(flags: c_int) -> c_int {
+    let append = if flags & libc::RWF_APPEND == 0 { 0 } else { libc::O_APPEND };
+    if flags & (libc::RWF_DSYNC | libc::RWF_SYNC) == 0 { append } else { append | libc::O_DSYNC }
+}
+
+/// `None` for what the kernel refuses.
+///
+/// # Safety
+/// So many values can be read at this address, unless it is null.
+unsafe fn list<'a, T>(address: c_long, count: c_long) -> Option<&'a [T]> {
+    match (address, usize::try_from(count).ok()?) {
+        (_, 0) => Some(&[]),
+        (0, _) => None,
+        // SAFETY: as the caller says.
+        (_, count) => Some(unsafe { slice::from_raw_parts(address as *const T, count) }),
+    }
+}
+
+/// # Safety
+/// The path ends with a zero, unless it is null.
+unsafe fn at<'a>(folder: c_long, path: c_long) -> Option<At<'a>> {
+    // SAFETY: as the caller says.
+    let path = (path != 0).then(|| unsafe { CStr::from_ptr(path as *const _) })?;
+    Some(At(folder as c_int, Path::new(OsStr::from_bytes(path.to_bytes()))))
+}

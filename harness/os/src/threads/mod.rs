@@ -1,0 +1,29 @@
+//! Lets the threads of simulated nodes take turns, in virtual time and in an order that follows from the seed.
+//!
+//! This is safe code that knows neither scenarios nor the C library. `system` turns each blocking call into a [`Wait`], and the
+//! simulation [runs](Threads::run) the threads whenever one is ready. `docs/ARCHITECTURE.md` has the rules of the design.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `wait` | what a thread can wait for |
+//! | `scheduler` | decides which thread is next; it does no I/O |
+//! | `preemption` | draws where a thread loses its turn, and how long it starves |
+//! | `turns` | passes the turn between real threads |
+//! | `listing` | says where the threads wait |
+//! | `frames` | picks the frames of a backtrace that a listing shows |
+
+mod frames;
+mod listing;
+mod preemption;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+mod turns;
+mod wait;
+
+pub use preemption::Preemption;
+pub(crate) use preemption::Slice;
+pub(crate) use scheduler::{GroupId, Interruption, Scope, ThreadId, Turn};
+pub use turns::Threads;
+pub(crate) use turns::is_scheduling;
+pub(crate) use wait::{Key, Reason, Wait, Wakeup};

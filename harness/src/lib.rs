@@ -116,14 +116,10 @@
 pub mod behaviour;
 pub mod cli;
 mod compat;
-mod disk;
 mod explore;
-mod fault;
 pub mod history;
 pub mod http;
-mod instrument;
 pub mod load;
-mod program;
 pub mod report;
 pub mod run;
 pub mod shrink;

@@ -124,7 +124,7 @@ impl Explore {
             progress.show(&mut terminal.err, exploration);
             live.iter_mut().for_each(|live| live.show(exploration));
         };
-        crate::instrument::quieten_panics();
+        regatta_node::instrument::quieten_panics();
         let tally = explore::search(sources, &plan, &options, &mut show).map_err(internal)?;
         let mut exploration = explore::keep(tally, &keeping, &options, &mut show);
         Progress::clear(&mut terminal.err);

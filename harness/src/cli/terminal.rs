@@ -5,12 +5,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::diagnostic::Diagnostics;
 pub(super) use regatta_text::plural;
 use regatta_text::{exit, files, name_text};
 
 use super::interruption::interruption;
-use crate::behaviour::Behaviours;
 use crate::report::kept::KeptError;
 use crate::report::output::Output;
 use crate::run::RunOptions;

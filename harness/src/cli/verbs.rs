@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::io;
 
 use clap::{Parser, Subcommand};
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::{Machine, SuiteInfo};
 use regatta_text::exit;
 
 use super::explore::Explore;
 use super::terminal::{Failure, Terminal};
 use super::{check, replay, run, shrink};
-use crate::behaviour::Behaviours;
 use crate::report::output::Output;
 
 /// Test clusters with scenario files.
@@ -123,7 +123,7 @@ pub fn main<C: Parser>(
     command: &str,
     act: impl FnOnce(&C, &mut Terminal<'_>) -> u8,
 ) -> u8 {
-    if crate::world::run_node_if_asked(behaviours).is_some() {
+    if regatta_node::world::run_node_if_asked(behaviours).is_some() {
         return exit::PASS;
     }
     let cli = match regatta_console::arguments::parse(arguments) {

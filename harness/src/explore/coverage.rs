@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use regatta_node::history::masked;
 use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
 use regatta_text::plural;
 
 use super::source::Source;
-use crate::history::masked;
 use crate::run::{RunReport, Skip};
 
 /// The most expectations of one source that are counted. Only a generator that invents ids can have more.

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use regatta_node::history::{EVENTS_MAX, Event, EventKind, NO_PANIC, masked, panics};
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Action, Address, AttachQuery, Effect, Process, Rule, Target, Trust};
 use regatta_scenario::swarm;
-
-use crate::history::{EVENTS_MAX, Event, EventKind, NO_PANIC, masked, panics};
 
 /// How long after a step a panic counts as its effect. That is enough for a message to cross a slow network.
 const EFFECT_WITHIN: Duration = Duration::from_secs(1);

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::history::{EventKind, OPERATIONS_OF, STATE_ENTERED};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{Expectation, FaultFamily, Rule};
 use regatta_scenario::swarm::{self, Swarm};
 
 use super::excuses::Rehearsed;
 use super::source::read;
-use crate::history::{EventKind, OPERATIONS_OF, STATE_ENTERED};
 use crate::run::{Artifacts, Job, RunOptions, RunReport, StepOutcome, finding_about};
 
 /// What is known of a file after its rehearsal.

@@ -12,14 +12,14 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use regatta_node::behaviour::Generator;
+use regatta_node::history::NO_PANIC;
 use regatta_os::system;
 use regatta_scenario::model::{DiskFault, Fault, FaultFamily, FaultKind, NodeFault, Rule, Tolerance};
 use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
 
 use super::rehearsal::Rehearsal;
-use crate::behaviour::Generator;
-use crate::history::NO_PANIC;
 use crate::run::{RunOptions, RunReport, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::instrument::library_situations;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
 
 use super::coverage::Coverage;
 use super::source::Source;
-use crate::instrument::library_situations;
 use crate::run::{DIGEST, RunReport, STANDSTILL, declared_situations};
 use crate::shrink::gist;
 

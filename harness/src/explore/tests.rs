@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use regatta_node::behaviour::{Behaviours, Failure};
 use regatta_scenario::World;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::Exploration;
@@ -14,7 +15,6 @@ use regatta_text::exit;
 use tempfile::TempDir;
 
 use super::*;
-use crate::behaviour::{Behaviours, Failure};
 use crate::run::{self, RunOptions, RunReport};
 
 const TWO_NODES: &str = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2 }]\n";

@@ -1,13 +1,5 @@
 //! Loads: measured traffic between nodes.
 //!
-//! `run` runs one load on the node that sends. Its model decides how requests leave:
-//! - `closed` sends the next request when a reply arrives, with a fixed number in flight;
-//! - `open` sends at given times, without waiting for replies; so does a `ramp`, at a changing rate.
-//!   `search` and `curve` are series of open trials;
-//! - `flood` sends one way, as fast as the connection takes it.
-//!
-//! A request is a message of the runtime, or else it goes through a client (`requests`).
-//!
 //! After a warm-up, an open load measures the requests that are due, and a closed load those that are sent, or with a
 //! client those that end. A flood measures the messages that arrive after it, or all messages if it sets `messages`.
 //!
@@ -15,40 +7,6 @@
 //! failed steps gets only a note instead.
 
 pub mod allocation;
-mod closed;
-mod cost;
-mod curve;
-mod error;
-mod estimate;
-mod flood;
-mod intervals;
-mod meter;
-mod nodes;
-mod open;
-mod open_messages;
-mod operations;
-mod pacing;
-mod payload;
-mod reference;
-mod requests;
-mod run;
-mod schedule;
-mod search;
-mod slices;
-mod source;
-mod staircase;
-#[cfg(test)]
-mod staircase_tests;
-#[cfg(test)]
-mod tests;
-mod trial;
-
-pub(crate) use meter::Meter;
-pub(crate) use nodes::merge_nodes;
-pub(crate) use requests::{RequestNumbers, Requester};
-pub(crate) use run::run;
-pub(crate) use slices::Slices;
-pub(crate) use source::{SocketCounts, Source};
 
 #[doc(hidden)]
 pub use crate::compat::load::*;

@@ -3,7 +3,7 @@
 //! The ends agree on sender, kind and number. Mostly they agree on the receiver too, but a reply is sent to an alias of the
 //! process that receives it, and a global name can move while a message is under way.
 
-use crate::history::{Event, EventKind, MessageEvent};
+use regatta_node::history::{Event, EventKind, MessageEvent};
 
 /// A message, by the indices of its events. An end is missing if the message was lost, or the event was not recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,8 +60,9 @@ fn pair<'a, K: Ord>(
 
 #[cfg(test)]
 mod tests {
+    use regatta_node::history::testing::{history, message, pid};
+
     use super::*;
-    use crate::history::testing::{history, message, pid};
 
     fn ends(events: Vec<EventKind>) -> Vec<(Option<usize>, Option<usize>)> {
         arrows(&history(events).events).iter().map(|arrow| (arrow.sent, arrow.received)).collect()

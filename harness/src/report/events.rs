@@ -1,9 +1,9 @@
 //! How diagrams name what happened.
 
 use regatta::Pid;
+use regatta_node::history::{Event, EventKind, MessageEvent, STATE_ENTERED, STATE_LEFT};
 use regatta_scenario::Scenario;
 
-use crate::history::{Event, EventKind, MessageEvent, STATE_ENTERED, STATE_LEFT};
 use crate::run::Artifacts;
 
 /// Something that happened to a node.

@@ -12,10 +12,11 @@ use regatta_text::{files, name_text};
 use tempfile::Builder;
 
 pub(crate) use super::manifest::MANIFEST;
+use regatta_node::history::Digest;
+
 use super::manifest::{self, Manifest};
 use super::terminal::Reporter;
 use super::{exports, index};
-use crate::history::Digest;
 use crate::run::RunReport;
 
 /// The scenario that was run.

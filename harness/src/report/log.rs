@@ -3,16 +3,18 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use crate::history::line_time;
+use regatta_node::history::line_time;
+
 use crate::run::Artifacts;
 
 /// Lines of the service that a report shows.
 const SERVICE_LINES_MAX: usize = 20;
 /// The targets whose lines are not those of the service. The report has fault points and lost files elsewhere.
-const LIBRARIES: [&str; 8] = [
+const LIBRARIES: [&str; 9] = [
     "regatta",
     "regatta_proto",
     "regatta_harness",
+    "regatta_node",
     "quinn_proto",
     "quinn_udp",
     "rustls",

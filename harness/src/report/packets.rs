@@ -1,6 +1,6 @@
 //! The packets of a service's own sockets that a diagram shows.
 
-use crate::fault::capture::{Captured, ServicePacket};
+use regatta_node::fault::capture::{Captured, ServicePacket};
 
 /// A packet from one node to another that carries something.
 pub(super) struct PacketArrow<'a> {

@@ -5,9 +5,8 @@
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 
+use regatta_node::fault::capture::Captured;
 use regatta_os::sockets::TcpHeader;
-
-use crate::fault::capture::Captured;
 
 const SECTION_HEADER: u32 = 0x0a0d_0d0a;
 const INTERFACE: u32 = 1;

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use regatta_node::history::{Event, EventKind};
 use regatta_scenario::Scenario;
 use serde::Serialize;
 
 use super::arrows::arrows;
 use super::events::{NodeEvent, message_name, step_name};
-use crate::history::{Event, EventKind};
 use crate::run::Artifacts;
 
 /// The process of the trace with steps and faults. The nodes follow.

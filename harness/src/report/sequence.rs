@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use regatta::Pid;
+use regatta_node::history::{Event, EventKind};
 use regatta_scenario::Scenario;
 use regatta_text::xml::escaped;
 
@@ -11,7 +12,6 @@ use super::arrows::{Arrow, arrows};
 use super::events::{NodeEvent, message_name, message_of, step_name};
 use super::packets::{self, PacketArrow};
 use super::scale::{ROW, Scale};
-use crate::history::{Event, EventKind};
 use crate::run::{Artifacts, StepOutcome};
 
 /// Moments at which something happens that are drawn, counted back from the end.

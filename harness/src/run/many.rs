@@ -10,6 +10,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
+use regatta_node::behaviour::Behaviours;
 use regatta_os::allocation::uncounted;
 use regatta_os::files::without_temporary_names;
 use regatta_scenario::document::Outcome;
@@ -20,7 +21,6 @@ use super::apart;
 use super::session::RunOptions;
 use super::single::run;
 use super::verdict::RunReport;
-use crate::behaviour::Behaviours;
 
 /// The finding of a simulation that does not repeat.
 pub(crate) const DIGEST: &str = "digest";

@@ -28,4 +28,4 @@ pub use single::run;
 pub use verdict::RunReport;
 pub(crate) use verdict::{Artifacts, COMMAND, Skip, finding_about};
 
-pub use crate::instrument::{Situation, declared_situations};
+pub use regatta_node::instrument::{Situation, declared_situations};

@@ -5,6 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use regatta::{Clock, SystemClock};
+use regatta_node::behaviour::SharedState;
+use regatta_node::fault::capture::Capture;
+use regatta_node::history::{Event, EventKind, Logs, Recorder};
+use regatta_node::world::{
+    Backend, CAPTURE_BYTES, InprocBackend, LocalLauncher, ProcessBackend, Programs, Pulse, RunContext,
+    RunSettings, Sim, SimBackend, SimClock, ViewParts,
+};
 use regatta_os::files::Files;
 use regatta_os::{platform, system};
 use regatta_scenario::document::{Finding, Outcome};
@@ -17,13 +24,7 @@ use super::play::ScenarioRunner;
 use super::session::{RunOptions, Session};
 use super::verdict::RunReport;
 use super::watchdog::{Watched, watch};
-use crate::behaviour::SharedState;
-use crate::fault::capture::Capture;
-use crate::history::{Event, EventKind, Logs, Recorder};
-use crate::world::{
-    self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
-    ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
-};
+use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
 ///
@@ -92,7 +93,8 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
 
 #[cfg(target_os = "linux")]
 fn in_namespaces(options: &RunOptions, programs: Programs, report: &mut RunReport) -> io::Result<()> {
-    let launcher = Arc::new(world::NamespaceLauncher::open(report.scenario.clone(), options.seed)?);
+    let launcher =
+        Arc::new(regatta_node::world::NamespaceLauncher::open(report.scenario.clone(), options.seed)?);
     let played = match launcher.check(programs.of(regatta_scenario::model::Build::Current)) {
         Ok(()) => in_real_time(options, report, |context| {
             launcher.begin(&context);

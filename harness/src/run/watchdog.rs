@@ -14,10 +14,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use regatta_node::world::Pulse;
 use regatta_os::allocation::uncounted;
 use regatta_os::platform::OsThread;
-
-use crate::world::Pulse;
 
 /// The name of the thread of a run.
 const THREAD: &str = "run";

@@ -1,11 +1,11 @@
 //! Decides whether two findings are the same failure.
 
+use regatta_node::history::{ANSWERS_AGAIN, masked};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::{Action, Rule, Tolerance};
 
-use crate::history::{ANSWERS_AGAIN, masked};
 use crate::run::STANDSTILL;
 
 /// A failure without its numbers, which differ from run to run.

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use libtest_mimic::{Failed, Trial};
 use regatta_console::arguments::revealed;
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, Vocabulary, World};
 use regatta_text::copied::with_hint;
@@ -19,7 +20,6 @@ use regatta_text::shell::quoted;
 
 use self::arguments::TestArguments;
 use self::names::{names, nextest_config, unmapped};
-use crate::behaviour::Behaviours;
 use crate::cli;
 use crate::report::folder;
 use crate::report::terminal::Reporter;
@@ -61,7 +61,7 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 /// }
 /// ```
 pub fn suite(folder: impl AsRef<Path>, mut behaviours: Behaviours) -> ExitCode {
-    if let Some(ended) = crate::world::run_node_if_asked(&behaviours) {
+    if let Some(ended) = regatta_node::world::run_node_if_asked(&behaviours) {
         return ended;
     }
     if let Some(ended) = run::simulate_if_asked(&behaviours) {

@@ -6,11 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use regatta::cluster::{CA_VALID_FOR, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, Role, SHARED_VALID_FOR};
 use regatta::{ClusterCa, Identity};
+use regatta_node::world::{RunContext, StartError};
 use regatta_scenario::model::Trust;
 use regatta_scenario::random::Random;
-
-use super::context::RunContext;
-use super::error::StartError;
 
 /// Everything that was issued so far. An identity outlives its node's restarts, like files on a disk.
 pub(super) struct Identities {

@@ -10,7 +10,8 @@
 //! | `docker` | a container each | UDP on a bridge, or on an overlay between hosts | real |
 //! | `sim` | all in one thread | virtual | virtual |
 //!
-//! On each node, an `agent` carries out the commands of the harness.
+//! On each node, an `agent` carries out the commands of the harness. The agent and all backends but `docker` are in the
+//! module `world` of the crate `regatta-node`, as are the files of the next paragraph.
 //!
 //! # Adding a world
 //!
@@ -23,49 +24,17 @@
 //! `support.rs` what it cannot do. Steps, faults, conditions and reports need no change, because the same agent runs on
 //! every node. The world is correct when the files in `scenarios/` pass in it with their snapshots.
 
-mod agent;
-mod backend;
-mod busy;
-mod clock;
 mod cluster;
-mod command;
-mod context;
 mod deadlock;
 mod docker;
-mod error;
 mod identities;
-mod inproc;
-#[cfg(target_os = "linux")]
-mod namespace;
 mod previous;
-mod process;
-mod pulse;
-mod sim;
 mod support;
-mod tasks;
-mod udp;
-mod view;
-mod view_parts;
 
-pub(crate) use backend::{Backend, ContainerChange, LastWords, NodeHandle, RunUsage};
-pub(crate) use busy::Busy;
 pub(crate) use cluster::{Cluster, KeptNode, index_of};
-pub(crate) use command::{NodeCommand, SendCommand};
-pub(crate) use context::{RunContext, RunSettings};
 pub(crate) use deadlock::unless_deadlocked;
 pub(crate) use docker::DockerRun;
 pub use docker::{DockerOptions, HostClock};
-pub(crate) use error::{Cause, NodeError};
-pub(crate) use inproc::InprocBackend;
-#[cfg(target_os = "linux")]
-pub(crate) use namespace::NamespaceLauncher;
 pub use previous::{PreviousBuild, PreviousBuildError};
-pub(crate) use process::{LocalLauncher, ProcessBackend, Programs, run_node_if_asked};
-pub(crate) use pulse::Pulse;
-pub(crate) use sim::{Sim, SimBackend, SimClock};
 pub use support::unsupported;
 pub(crate) use support::{NO_SOCKETS, cannot_run_programs, lacks_sockets, needs_linux, runs_programs};
-pub(crate) use tasks::Task;
-pub(crate) use udp::CAPTURE_BYTES;
-pub(crate) use view::{LongCall, NodeView, ProcessView};
-pub(crate) use view_parts::{ViewParts, conditions};

@@ -11,11 +11,10 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 use std::{fmt, thread};
 
+use regatta_node::world::{ASK_VERSION, NODE_VARIABLE, VERSION, Version};
 use regatta_os::platform;
 use regatta_text::name_text;
 use thiserror::Error;
-
-use super::process::{ASK_VERSION, NODE_VARIABLE, VERSION, Version};
 
 /// The program of an earlier build, for nodes with `build = "previous"`. Set it as
 /// [`RunOptions::previous`](crate::run::RunOptions::previous).

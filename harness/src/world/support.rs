@@ -1,10 +1,9 @@
 //! What each world supports.
 
+use regatta_node::behaviour::Behaviours;
 use regatta_os::{platform, system};
 use regatta_scenario::model::{DiskFault, Load, LoadModel, Process, RequestClient, Tcp};
 use regatta_scenario::{Capability, Scenario, Words, World};
-
-use crate::behaviour::Behaviours;
 
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]

@@ -42,7 +42,7 @@ impl<'de> Deserialize<'de> for DrillName {
 }
 
 const MOVED: &[MovedDrill] = &[
-    MovedDrill { name: "folder", tests: "harness/src/disk/tests.rs" },
+    MovedDrill { name: "folder", tests: "harness/node/src/disk/tests.rs" },
     MovedDrill { name: "codec", tests: "runtime/src/server/tests/codec.rs" },
     MovedDrill { name: "ids", tests: "runtime/proto/src/id.rs" },
     MovedDrill { name: "certificates", tests: "runtime/src/cluster/trust/validity_tests.rs" },

@@ -76,7 +76,7 @@ fn crate_of(file: &str) -> Option<String> {
 const FRAMES_MAX: usize = 4;
 /// The code that every thread passes on its way into a wait, or starts in.
 const HIDDEN_CRATES: &[&str] = &[
-    "regatta_harness",
+    "regatta_node",
     "regatta_os",
     "std",
     "core",
@@ -99,7 +99,7 @@ const HIDDEN_FUNCTIONS: &[&str] = &[
     "<unknown>",
 ];
 /// The standard library without and with its installed source, and the harness in a clone.
-const HIDDEN_FOLDERS: &[&str] = &["/rustc/", "/rustlib/", "/harness/src/", "/harness/os/src/"];
+const HIDDEN_FOLDERS: &[&str] = &["/rustc/", "/rustlib/", "/harness/node/src/", "/harness/os/src/"];
 
 #[cfg(test)]
 mod tests {

@@ -92,8 +92,19 @@ fn named_crates(value: &Value) -> Result<Vec<&str>, Error> {
 }
 
 fn is_of_regatta(name: &str) -> bool {
-    const PARTS: [&str; 8] =
-        ["console", "entities", "harness", "linear", "opentelemetry", "proto", "scenario", "text"];
+    const PARTS: [&str; 11] = [
+        "console",
+        "entities",
+        "harness",
+        "linear",
+        "node",
+        "opentelemetry",
+        "os",
+        "proto",
+        "scenario",
+        "text",
+        "types",
+    ];
     name == "regatta" || name.strip_prefix("regatta-").is_some_and(|part| PARTS.contains(&part))
 }
 

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use regatta::instrument::entities::{Contents, Input, Output, Payload, Timer};
+use regatta_node::history::{Cause, EntityEvent, EventOutcome};
 use regatta_text::{name_text, plural};
 
 use super::values;
-use crate::history::{Cause, EntityEvent, EventOutcome};
 
 /// An event with its number, and the numbers of the events that it is related to.
 pub(super) struct Linked<'a> {

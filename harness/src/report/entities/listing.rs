@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use regatta::instrument::entities::{Input, Output, Returned};
+use regatta_node::history::{Cause, EntityHistory, EventKind, EventOutcome};
 use regatta_scenario::Scenario;
 use regatta_text::{name_text, plural};
 
 use super::event::{self, Linked, seconds};
 use super::named::named;
 use super::{BY_KEY, BY_TIME, values};
-use crate::history::{Cause, EntityHistory, EventKind, EventOutcome};
 use crate::report::events::step_name;
 use crate::run::{Artifacts, RunReport};
 

@@ -1,9 +1,8 @@
 //! Finds the entities that the findings of a run name. A check is a function of the user that returns a text, so this
 //! looks for keys in that text.
 
+use regatta_node::history::EntityHistory;
 use regatta_scenario::document::Finding;
-
-use crate::history::EntityHistory;
 
 /// The entities whose handlers have violated an `always!`, and then the others in the order in which they are named.
 pub(in crate::report) fn named<'a>(history: &'a EntityHistory, findings: &[Finding]) -> Vec<&'a str> {

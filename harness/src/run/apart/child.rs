@@ -10,6 +10,8 @@ use std::sync::{Arc, Barrier};
 use std::thread;
 use std::time::Duration;
 
+use regatta_node::behaviour::Behaviours;
+use regatta_node::instrument::quieten_panics;
 use regatta_os::files::has_failed_call;
 use regatta_os::platform;
 use regatta_scenario::model::Tolerance;
@@ -20,8 +22,6 @@ use tokio::sync::watch;
 
 use super::messages::{Order, Played};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
-use crate::behaviour::Behaviours;
-use crate::instrument::quieten_panics;
 use crate::run::session::{Breakpoint, RunOptions, command};
 use crate::run::verdict::RunReport;
 

@@ -7,12 +7,12 @@ use std::os::fd::RawFd;
 use std::time::Duration;
 
 use regatta::Incarnation;
+use regatta_node::fault::emulator::Counts;
+use regatta_node::fault::network::Key;
 use regatta_scenario::PortableFault;
 use regatta_scenario::document::{Detection, Figures, Finding, ProcessExit, ProcessWait, Timeline};
 use serde::{Deserialize, Serialize};
 
-use crate::fault::emulator::Counts;
-use crate::fault::network::Key;
 use crate::run::session::{FaultOrigin, FaultRecord, Moment};
 use crate::run::verdict::{Artifacts, RunReport};
 

@@ -8,13 +8,13 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::time::Duration;
 
+use regatta_node::instrument::are_panics_quiet;
 use regatta_os::platform;
 use regatta_scenario::document::Outcome;
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::messages::{Order, Played};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
-use crate::instrument::are_panics_quiet;
 use crate::run::session::RunOptions;
 use crate::run::verdict::{EXITED, RunReport};
 

@@ -6,8 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_os::files::Crash;
-use regatta_os::files::{Waiting, Write};
+use regatta_os::files::{Crash, Waiting, Write};
 use regatta_scenario::model::{Fault, FaultKind, NodeFault, Sides, Target};
 use regatta_text::name_text;
 use tokio::sync::{OwnedMutexGuard, oneshot};

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use regatta_node::fault::network::{Key, Pairs, Rule};
+use regatta_node::history::EventKind;
+use regatta_node::world::{ContainerChange, NodeCommand, NodeError, Task};
 use regatta_os::files::Crash;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
@@ -13,10 +16,8 @@ use regatta_scenario::model::{
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::fault::network::{Key, Pairs, Rule};
-use crate::history::EventKind;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
-use crate::world::{ContainerChange, NodeCommand, NodeError, Task, index_of, runs_programs};
+use crate::world::{index_of, runs_programs};
 
 /// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
 const EXPIRES_AFTER: Duration = Duration::from_secs(2);

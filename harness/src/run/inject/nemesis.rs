@@ -4,13 +4,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::fault::network::Key;
 use regatta_scenario::model::{Distribution, Fault, Nemesis, Strikes};
 use regatta_scenario::random::Random;
 use tokio::time::{Instant, sleep_until};
 
 use super::aim::{Due, WRITE_WITHIN};
 use super::injector::FaultInjector;
-use crate::fault::network::Key;
 use crate::run::session::FaultOrigin;
 
 impl FaultInjector {

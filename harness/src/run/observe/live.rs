@@ -8,6 +8,9 @@ use std::io::{self, Write};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use regatta_node::fault::network::Rule;
+use regatta_node::observe::Views;
+use regatta_node::world::NodeView;
 use regatta_os::system;
 use regatta_scenario::document::live::{
     Belief, FRAME_NAMES_MAX, Frame, NodeState, PathState, RunState, Stage, Update,
@@ -17,10 +20,7 @@ use regatta_scenario::model::Effect;
 use regatta_scenario::{Words, World};
 use rustix::process::{Signal, kill_process};
 
-use super::views::Views;
-use crate::fault::network::Rule;
 use crate::run::session::{Session, StepOutcome, command};
-use crate::world::NodeView;
 
 /// The time between two frames if nothing happens, and the same while a load needs the machine.
 const EVERY: Duration = Duration::from_millis(100);

@@ -6,6 +6,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_node::history::EventKind;
+use regatta_node::observe::{DetectionMonitor, Observer, Received, Views, record_changes, view_text};
+use regatta_node::world::{NodeView, conditions};
 use regatta_os::allocation::uncounted;
 use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::value::{map, record};
@@ -18,17 +21,11 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::changes::record_changes;
-use super::detection::DetectionMonitor;
 use super::entries;
 use super::live::LastFrame;
-use super::received::Received;
 use super::snapshot;
-use super::views::{Observer, Views, view_text};
 use super::waits::{Waits, ask_labels};
-use crate::history::EventKind;
 use crate::run::session::Session;
-use crate::world::{NodeView, conditions};
 
 /// How often the cluster is observed in virtual time if nothing notifies of a change.
 const EVERY_SIM: Duration = Duration::from_millis(50);

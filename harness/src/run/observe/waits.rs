@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta::Pid;
 use regatta::attach::{Waiter, deadlocks};
+use regatta_node::observe::Views;
+use regatta_node::world::{LongCall, NodeCommand};
 use regatta_scenario::document::ProcessWait;
 use regatta_scenario::model::Build;
 use tokio::time::timeout;
 
-use super::views::Views;
 use crate::run::session::Session;
-use crate::world::{LongCall, NodeCommand};
 
 /// Calls that are kept; later ones are not.
 const CALLS_MAX: usize = 100;

@@ -7,10 +7,10 @@ use std::time::Duration;
 use regatta::NodeId;
 use regatta::attach::{Attach, AttachError, Exchange, Query, Transport};
 use regatta_console::{Command, Console};
+use regatta_node::world::{NodeCommand, NodeHandle};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::run::session::{Session, StepError};
-use crate::world::{NodeCommand, NodeHandle};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

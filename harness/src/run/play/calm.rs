@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use regatta_node::history::{ANSWERS_AGAIN, is_about_answers, outcomes, unanswered};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::history::{ANSWERS_AGAIN, is_about_answers, outcomes, unanswered};
 use crate::run::session::finding;
 use crate::run::verdict::{failed_service, is_judged};
 

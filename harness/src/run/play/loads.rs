@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::join_all;
+use regatta_node::history::EventKind;
+use regatta_node::load::merge_nodes;
+use regatta_node::world::{NodeCommand, conditions};
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome};
@@ -15,10 +18,7 @@ use tokio::sync::MutexGuard;
 use super::runner::ScenarioRunner;
 use super::turns::take_turn;
 use super::usage::Meter;
-use crate::history::EventKind;
-use crate::load::merge_nodes;
 use crate::run::session::{StepError, finding};
-use crate::world::{NodeCommand, conditions};
 
 impl ScenarioRunner {
     /// Runs loads at the same time, and waits for all.

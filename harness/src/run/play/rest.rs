@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta_node::behaviour::audit_kind;
+use regatta_node::history::{BEGUN, DONE, EventKind, FINISHED, History, check_finished};
+use regatta_node::world::NodeCommand;
 use regatta_scenario::model::{Build, Rule};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::behaviour::audit_kind;
-use crate::history::{BEGUN, DONE, EventKind, FINISHED, History, check_finished};
-use crate::world::NodeCommand;
 
 /// How long the service may take to finish what it has begun.
 const REST_WITHIN: Duration = Duration::from_secs(30);

@@ -7,6 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use regatta::Pid;
+use regatta_node::history::EventKind;
+use regatta_node::world::{Cause, NodeCommand, NodeHandle, Task};
 use regatta_os::system;
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
@@ -16,7 +18,6 @@ use tokio::time::timeout;
 
 use super::stops::Stops;
 use super::upgrade::judge_builds;
-use crate::history::EventKind;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
@@ -25,7 +26,7 @@ use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
     judge_exits, judge_expectations, judge_violations, linear,
 };
-use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
+use crate::world::{KeptNode, runs_programs};
 
 /// The timeout of a run that waits for a person or for other runs.
 pub(super) const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);

@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
+use regatta_node::behaviour::{ShutdownState, StopSignal};
+use regatta_node::world::{Cause, NodeCommand, NodeHandle};
 use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::behaviour::{ShutdownState, StopSignal};
 use crate::run::session::{Session, StepError};
-use crate::world::{Cause, NodeCommand, NodeHandle, runs_programs};
+use crate::world::runs_programs;
 
 /// Stops nodes one after the other. The services of each node have `within` to shut down. The rest has that time in all.
 pub(super) async fn stop(session: &Session, nodes: &[String], within: Duration) -> Result<(), StepError> {

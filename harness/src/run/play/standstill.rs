@@ -11,6 +11,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta_node::world::{NodeCommand, NodeHandle};
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
@@ -20,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use super::runner::{ScenarioRunner, Stage};
 use crate::run::session::{Session, finding};
 use crate::run::verdict::{Artifacts, RunReport, blame, judge_violations, registries};
-use crate::world::{NodeCommand, NodeHandle, unless_deadlocked};
+use crate::world::unless_deadlocked;
 
 /// The finding of a run that stood still.
 pub(crate) const STANDSTILL: &str = "always on: no standstill";

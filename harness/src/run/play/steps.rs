@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use regatta::Pid;
+use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle};
 use regatta_scenario::Words;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
@@ -20,7 +21,6 @@ use super::upgrade::upgrade;
 use crate::run::inject::WRITE_WITHIN;
 use crate::run::observe::Unmet;
 use crate::run::session::{FaultOrigin, Session, StepError, StepOutcome};
-use crate::world::{Cause, NodeCommand, NodeError, NodeHandle};
 
 /// A step that is done: its outcome and its reply.
 pub(super) type Done = (StepOutcome, Value);

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use regatta_node::world::Task;
 use regatta_scenario::World;
 use regatta_scenario::condition::{Condition, Observation};
 use regatta_scenario::model::Fault;
@@ -23,7 +24,6 @@ use super::runner::{TIMEOUT_INTERACTIVE, stopped};
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
 use crate::run::session::{Moment, Session, condition_ids};
-use crate::world::Task;
 
 /// The stops of one run. A run without a breakpoint has none.
 pub(super) struct Stops {

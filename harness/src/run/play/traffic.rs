@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use regatta::Pid;
+use regatta_node::world::{Cause, NodeCommand, SendCommand};
 use regatta_scenario::model::{Actor, Address, CallResult, ScopedName, Spawn, SpawnResult};
 use regatta_text::name_text;
 use serde_json::Value;
@@ -10,7 +11,6 @@ use serde_json::Value;
 use super::runner::ScenarioRunner;
 use super::steps::{Done, compare};
 use crate::run::session::StepError;
-use crate::world::{Cause, NodeCommand, SendCommand};
 
 impl ScenarioRunner {
     pub(super) async fn send(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use regatta_node::world::{NodeCommand, NodeError, NodeView};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Build, Target, Tolerance};
 use regatta_text::plural;
@@ -10,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::shutdown::shut_down_services;
 use crate::run::session::{Session, StepError, finding};
-use crate::world::{Cluster, NodeCommand, NodeError, NodeView};
+use crate::world::Cluster;
 
 /// Moves nodes to a build, one at a time. Returns them in the order of their turns.
 pub(super) async fn upgrade(

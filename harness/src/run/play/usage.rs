@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use regatta_node::world::RunUsage;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Figures, Hindrances, NodeUsage};
 
-use crate::world::{Cluster, RunUsage};
+use crate::world::Cluster;
 
 /// What reports call the switch. No node can have this name.
 const SWITCH: &str = "(switch)";

@@ -6,14 +6,13 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_node::fault::emulator::Counts;
+use regatta_node::fault::network::{Key, OWN};
 use regatta_os::files::Writes;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{Fault, FaultKind, NodeFault};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::fault::emulator::Counts;
-use crate::fault::network::{Key, OWN};
 
 /// All faults of a run so far.
 #[derive(Debug, Default)]

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::behaviour::Behaviours;
 use tokio::sync::watch;
 
 use super::moment::Moment;
-use crate::behaviour::Behaviours;
 use crate::world::{DockerOptions, PreviousBuild};
 
 /// The choices of a run.

@@ -4,11 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::history::Recorder;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Point;
 use tokio::sync::watch;
-
-use crate::history::Recorder;
 
 /// The points that were reached, with their times since the run's start.
 pub(crate) struct Points {

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::Incarnation;
+use regatta_node::behaviour::SharedState;
+use regatta_node::history::{Event, EventKind};
+use regatta_node::world::{NodeError, RunContext};
 use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
 use regatta_scenario::model::Target;
 use regatta_scenario::random::Random;
@@ -19,9 +22,7 @@ use super::faults::FaultLog;
 use super::options::RunOptions;
 use super::points::Points;
 use super::step::StepState;
-use crate::behaviour::SharedState;
-use crate::history::{Event, EventKind};
-use crate::world::{Cluster, NodeError, RunContext};
+use crate::world::Cluster;
 
 /// One run.
 pub(crate) struct Session {

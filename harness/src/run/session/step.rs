@@ -1,8 +1,7 @@
 //! How far a step has come, and what it has returned.
 
+use regatta_node::world::Cause;
 use serde_json::Value;
-
-use crate::world::Cause;
 
 /// The state of a step, as the variable `steps` shows it.
 #[derive(Debug, Clone, Default)]

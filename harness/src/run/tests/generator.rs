@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_node::behaviour::{Behaviours, Setup};
+use regatta_node::http::{Pool, Request};
 use regatta_scenario::World;
 use regatta_scenario::document::{Hindrances, merge, read_log};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,8 +14,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::requests::{figures, run_file};
-use crate::behaviour::{Behaviours, Setup};
-use crate::http::{Pool, Request};
 use crate::run::verdict::RunReport;
 
 const PORT: u16 = 7003;

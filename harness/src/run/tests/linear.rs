@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use regatta_linear::from_fn;
+use regatta_node::behaviour::{Behaviours, Client, Failure};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{World, load_str};
 
-use crate::behaviour::{Behaviours, Client, Failure};
 use crate::run::session::RunOptions;
 use crate::run::single::run;
 use crate::run::verdict::RunReport;

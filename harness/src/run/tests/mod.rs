@@ -1,8 +1,11 @@
 //! Whole runs.
 
+mod folders;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod generator;
 mod linear;
+mod macros;
+mod order;
 mod repeat;
 mod requests;
 mod runs;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{World, load_str};
 
-use crate::behaviour::Behaviours;
 use crate::run::{Job, RunOptions};
 
 #[test]

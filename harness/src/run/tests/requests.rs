@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_node::behaviour::{Behaviours, LoadRequest, Setup};
 use regatta_scenario::document::lost::LOST;
 use regatta_scenario::document::{Figures, Outcome};
 use regatta_scenario::{World, load_str};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::behaviour::{Behaviours, LoadRequest, Setup};
 use crate::run::session::RunOptions;
 use crate::run::single::run;
 use crate::run::verdict::RunReport;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use regatta::server::ServerOptions;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Vocabulary, World, exit, load_str};
 use tokio::sync::watch;
 
-use crate::behaviour::Behaviours;
 use crate::run::session::RunOptions;
 use crate::run::single::run;
 use crate::run::verdict::RunReport;
@@ -461,7 +461,7 @@ fn a_partition_against_a_target_cuts_off_whom_the_seed_chooses() {
 /// What a closed load of two at a time measures of a behaviour of one's own, in virtual time.
 fn measured<F>(
     messages: u64,
-    answers: impl Fn(crate::behaviour::Inbox, crate::behaviour::Setup) -> F + Send + Sync + 'static,
+    answers: impl Fn(regatta_node::behaviour::Inbox, regatta_node::behaviour::Setup) -> F + Send + Sync + 'static,
 ) -> regatta_scenario::document::Figures
 where
     F: Future<Output = ()> + Send + 'static,
@@ -483,7 +483,7 @@ where
 
 #[test]
 fn replies_that_come_behind_one_to_a_later_request_are_out_of_order() {
-    let swaps = |mut inbox: crate::behaviour::Inbox, _| async move {
+    let swaps = |mut inbox: regatta_node::behaviour::Inbox, _| async move {
         while let Some(first) = inbox.next().await {
             let Some(second) = inbox.next().await else { return };
             for asked in [second, first] {
@@ -499,7 +499,7 @@ fn replies_that_come_behind_one_to_a_later_request_are_out_of_order() {
 
 #[test]
 fn a_reply_that_never_comes_is_an_error_and_puts_nothing_out_of_order() {
-    let forgets = |mut inbox: crate::behaviour::Inbox, _| async move {
+    let forgets = |mut inbox: regatta_node::behaviour::Inbox, _| async move {
         let _ = inbox.next().await;
         while let Some(asked) = inbox.next().await {
             let reply = asked.reply(inbox.context.pid(), None);

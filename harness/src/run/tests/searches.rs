@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{World, load_str};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::behaviour::Behaviours;
 use crate::run::session::RunOptions;
 use crate::run::single::run;
 use crate::run::verdict::RunReport;

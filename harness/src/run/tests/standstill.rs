@@ -4,10 +4,10 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use regatta::{Context, Received};
+use regatta_node::behaviour::{Behaviours, Inbox};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World, load_str};
 
-use crate::behaviour::{Behaviours, Inbox};
 use crate::run::{RunOptions, RunReport, STANDSTILL, run};
 use crate::shrink::shrink;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use regatta_node::instrument::{Misread, Wanted};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::Action;
 use regatta_text::diagnostic::nearest;
 use regatta_text::name_text;
 
-use crate::instrument::{Misread, Wanted};
 use crate::run::session::{Session, finding};
 
 /// Names each argument for which a process has used its default.

@@ -5,14 +5,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta::{Incarnation, Pid};
-use regatta_os::files::CrashedDisks;
-use regatta_os::files::WriteCounts;
+use regatta_node::fault::capture::Captured;
+use regatta_node::fault::emulator::Counts;
+use regatta_node::fault::network::Key;
+use regatta_node::history::{EntityHistory, Event, unanswered};
+use regatta_os::files::{CrashedDisks, WriteCounts};
 use serde::{Deserialize, Serialize};
 
-use crate::fault::capture::Captured;
-use crate::fault::emulator::Counts;
-use crate::fault::network::Key;
-use crate::history::{EntityHistory, Event, unanswered};
 use crate::run::session::{FaultRecord, Session, StepOutcome, step_at};
 
 /// A node that gives a client no answer for so long may be stuck.

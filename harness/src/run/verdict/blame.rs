@@ -1,10 +1,10 @@
 //! Names the process that keeps a run from going on.
 
+use regatta_node::world::Busy;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_text::name_text;
 
 use crate::run::session::finding;
-use crate::world::Busy;
 
 /// Busy processes that a finding lists.
 const BUSY_SHOWN_MAX: usize = 5;

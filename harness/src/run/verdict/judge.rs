@@ -4,20 +4,21 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use regatta_node::history::{
+    AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, NO_PANIC, Rules, SERVICE_FAILED,
+    Subject, panics,
+};
+use regatta_node::observe::Views;
+use regatta_node::world::LastWords;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
 use super::{linear, reach, skipped};
-use crate::history::{
-    AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, NO_PANIC, Rules, SERVICE_FAILED,
-    Subject, panics,
-};
 use crate::run::inject::rule_of;
-use crate::run::observe::{Monitor, Views};
+use crate::run::observe::Monitor;
 use crate::run::session::{FaultOrigin, Session, finding};
-use crate::world::LastWords;
 
 /// The finding of a service that has exited or aborted.
 pub(crate) const EXITED: &str = "always on: the program does not end";
@@ -248,14 +249,12 @@ pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
 /// One finding for each rule that is broken, with its first violation.
 fn check_rules(session: &Session, rules: &Rules, history: &History, ended: Duration) -> Vec<Finding> {
     let scenario = &session.scenario;
-    let faults = session.faults.records().into_iter().map(|(key, record)| AppliedFault {
-        pairs: rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs),
-        fault: record.fault,
-        started: record.started,
-        ended: record.ended,
+    let faults = session.faults.records().into_iter().map(|(key, record)| {
+        let pairs = rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs);
+        AppliedFault::new(record.fault, record.started, record.ended, pairs)
     });
     let lost = session.cluster.lost();
-    let mut violations = rules(&FinishedRun { history, scenario, faults: faults.collect(), lost, ended });
+    let mut violations = rules(&FinishedRun::new(history, scenario, faults.collect(), lost, ended));
 
     let mut reported = BTreeSet::new();
     violations.retain(|violation| reported.insert(violation.rule.clone()));

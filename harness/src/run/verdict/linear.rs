@@ -3,10 +3,10 @@
 //! The built-in behaviour `client` and its checker `linearizable` write the same files as a client from `add_client`.
 
 use regatta_linear::Verdict;
+use regatta_node::history::{History, Linearizability, Progress};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
 
-use crate::history::{History, Linearizability, Progress};
 use crate::run::session::{Session, finding};
 
 /// The finding of the checker `name`, if the history is not shown to be linearizable. A violation leaves its timeline.

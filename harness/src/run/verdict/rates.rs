@@ -1,11 +1,11 @@
 //! A search that has found no rate does not pass.
 
+use regatta_node::world::conditions;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Tolerance;
 
 use crate::run::session::{Session, finding};
-use crate::world::conditions;
 
 /// A search with `in_flight` has the rate 0 if no number has met its goal. That makes the run invalid, unless the file
 /// judges rates itself. A search over rates has no figures in that case, and needs no check here.

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use regatta_node::history::{NO_PANIC, Subject};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Expectation, Rule};
 use regatta_text::name_text;
 
 use super::RunReport;
-use crate::history::{NO_PANIC, Subject};
 
 /// Why a run says nothing about an expectation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use regatta_node::history::{Event, EventKind};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Stretch, Timeline};
-
-use crate::history::{Event, EventKind};
 
 /// Whether a timeline shows this event.
 pub(crate) const fn is_shown(event: &Event) -> bool {

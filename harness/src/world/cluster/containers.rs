@@ -6,11 +6,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use regatta::Identity;
+use regatta_node::world::{ContainerChange, NodeError, StartError};
 use regatta_os::NodeIndex;
 
 use super::nodes::{Cluster, index_of};
-use crate::world::backend::ContainerChange;
-use crate::world::error::{NodeError, StartError};
 
 /// A node that outlives its run.
 #[derive(Debug, Clone)]

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use regatta::Identity;
+use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, NodeLaunch};
 use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
 use regatta_scenario::model::{Build, Connect};
 
 use super::nodes::{Cluster, Running, index_of, no_identity, wrong_state};
-use crate::world::backend::{NodeHandle, NodeLaunch};
-use crate::world::command::NodeCommand;
-use crate::world::error::{Cause, NodeError};
 
 /// A node that runs and has yet to dial.
 struct Started<'a> {

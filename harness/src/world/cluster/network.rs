@@ -5,13 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta_node::fault::emulator::{Counts, LostPacket};
+use regatta_node::fault::network::{Key, OWN, Rule};
+use regatta_node::world::{Capture, NodeCommand, NodeError, NodeHandle};
 
 use super::nodes::{Cluster, Refused, Running, index_of};
-use crate::fault::emulator::{Counts, LostPacket};
-use crate::fault::network::{Key, OWN, Rule};
-use crate::world::backend::{Capture, NodeHandle};
-use crate::world::command::NodeCommand;
-use crate::world::error::NodeError;
 
 /// How long a node may take to hand over its last datagrams for a report.
 const CAPTURED_WITHIN: Duration = Duration::from_secs(60);

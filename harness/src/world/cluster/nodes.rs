@@ -8,21 +8,18 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use regatta::Pid;
+use regatta_node::fault::emulator::Counts;
+use regatta_node::fault::network::{Key, Network, own_rules};
+use regatta_node::world::{
+    Alarm, Backend, Busy, Capture, Cause, Hook, NodeCommand, NodeError, NodeHandle, NodeView, RunContext,
+    RunUsage, StartError, Task, busy,
+};
 use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Build;
 
-use crate::fault::emulator::Counts;
-use crate::fault::network::{Key, Network, own_rules};
-use crate::world::backend::{Alarm, Backend, Capture, Hook, NodeHandle, RunUsage};
-use crate::world::busy::{self, Busy};
-use crate::world::command::NodeCommand;
-use crate::world::context::RunContext;
 use crate::world::deadlock::unless_deadlocked;
-use crate::world::error::{Cause, NodeError, StartError};
 use crate::world::identities::Identities;
-use crate::world::tasks::Task;
-use crate::world::view::NodeView;
 
 /// How many requests and replies of servers each node has refused on each build.
 pub(super) type Refused = BTreeMap<(String, Build), u64>;

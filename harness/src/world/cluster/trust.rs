@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use regatta::Identity;
 use regatta::attach::{Listing, LocalNode};
+use regatta_node::world::{NodeCommand, NodeError, NodeHandle, StartError};
 use regatta_os::files::temporary_folder;
 
 use super::nodes::{Cluster, no_identity, wrong_state};
-use crate::world::backend::NodeHandle;
-use crate::world::command::NodeCommand;
-use crate::world::error::{NodeError, StartError};
 
 impl Cluster {
     /// Gives a node a new certificate, with its usual validity unless `valid_for` is given.

@@ -8,10 +8,10 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use regatta_node::fault::capture::hex;
 use ring::digest::{Context, SHA256};
 
 use super::error::DockerError;
-use crate::fault::capture::hex;
 
 const ROOT: &str = "regatta";
 /// The folder of a container that holds the data folders of nodes.

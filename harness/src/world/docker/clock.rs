@@ -8,7 +8,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::world::process::Clocks;
+use regatta_node::world::Clocks;
 
 /// Round trips of one measurement. The shortest counts.
 pub(super) const ROUND_TRIPS: usize = 32;

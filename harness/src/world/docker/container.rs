@@ -8,6 +8,9 @@ use std::process::Child;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use regatta_node::world::{
+    Boxed, Clocks, ContainerChange, Enclosure, IN_CONTAINER, NODE_VARIABLE, NodeError, TEMPORARY, ToContainer,
+};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use tokio::task::spawn_blocking;
 
@@ -17,9 +20,6 @@ use super::engine::{ANSWER_WITHIN, Engine, within};
 use super::error::DockerError;
 use super::leftovers::{KEEP, Labels};
 use super::network::Network;
-use crate::world::backend::{Boxed, ContainerChange};
-use crate::world::error::NodeError;
-use crate::world::process::{Clocks, Enclosure, IN_CONTAINER, NODE_VARIABLE, TEMPORARY, ToContainer};
 
 /// The exit code of `docker run` if the engine has failed, and not the program.
 const ENGINE_FAILED: i32 = 125;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use regatta_node::world::{Boxed, Files, Launched, Launcher, NodeLaunch, StartError, ToContainer};
 use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Machine;
@@ -22,10 +23,7 @@ use super::image::Images;
 use super::leftovers::{Kind, Labels, operators_folder, sweep};
 use super::network::Network;
 use super::options::DockerOptions;
-use crate::world::backend::{Boxed, NodeLaunch};
 use crate::world::cluster::KeptNode;
-use crate::world::error::StartError;
-use crate::world::process::{Files, Launched, Launcher, ToContainer};
 
 /// The containers of one run. [`close`](Self::close) removes them.
 pub(crate) struct DockerRun {

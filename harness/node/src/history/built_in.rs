@@ -1,0 +1,75 @@
+//! The checkers of every build.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::checker::{Checker, History};
+use super::event::EventKind;
+use super::rules::Rules;
+use super::{answers, delivery, downs, finished, names, order, panics};
+
+/// The checkers of every build, by name, except that of linearizability.
+pub(crate) fn built_in() -> BTreeMap<String, Checker> {
+    let all: [(&str, Checker); 5] = [
+        ("order", Arc::new(order::check)),
+        ("delivery", Arc::new(delivery::check)),
+        ("down-once", Arc::new(downs::check)),
+        ("names", Arc::new(names::check)),
+        (finished::FINISHED, Arc::new(finished::check)),
+    ];
+    all.map(|(name, check)| (name.to_owned(), check)).into()
+}
+
+/// Those that name the rule that is broken.
+pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
+    let all: [(&str, Rules); 2] =
+        [(panics::NO_PANIC, Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
+    all.map(|(name, check)| (name.to_owned(), check)).into()
+}
+
+/// The events that a built-in checker judges. It accepts every history without them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// Messages between processes.
+    Messages,
+    /// Monitors and their notices.
+    Monitors,
+    /// Global names.
+    Names,
+    /// Work that a service has begun.
+    Work,
+}
+
+impl Subject {
+    /// The subject of one of the [`built_in`] checkers.
+    pub fn of(checker: &str) -> Option<Self> {
+        match checker {
+            "order" | "delivery" => Some(Self::Messages),
+            "down-once" => Some(Self::Monitors),
+            "names" => Some(Self::Names),
+            finished::FINISHED => Some(Self::Work),
+            _ => None,
+        }
+    }
+
+    /// Whether a history has such an event.
+    pub fn is_in(self, history: &History) -> bool {
+        history.events.iter().any(|event| match &event.kind {
+            EventKind::Received(_) => self == Self::Messages,
+            EventKind::Monitored { .. } | EventKind::Notified { .. } => self == Self::Monitors,
+            EventKind::Name { .. } => self == Self::Names,
+            EventKind::Recorded { kind, .. } => self == Self::Work && kind == finished::BEGUN,
+            _ => false,
+        })
+    }
+
+    /// What has not happened in a history without such an event.
+    pub const fn absence(self) -> &'static str {
+        match self {
+            Self::Messages => "no message was received",
+            Self::Monitors => "no process was monitored",
+            Self::Names => "no global name was registered",
+            Self::Work => "no work has begun",
+        }
+    }
+}

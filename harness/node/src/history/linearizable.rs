@@ -1,0 +1,130 @@
+//! Checkers of linearizability: from the events of a run to the operations that [`regatta_linear`] judges and exports.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_linear::jepsen::Log;
+use regatta_linear::{Model, Stamp, Verdict, check};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::checker::{Checker, History, seconds};
+use super::event::EventKind;
+
+/// The operations on a model.
+pub(super) type Operations<M> = regatta_linear::History<<M as Model>::Input, <M as Model>::Output>;
+
+/// A model, and a way to find its operations in a history. An error says why they cannot be read.
+pub trait Linearizability: Send + Sync {
+    /// Whether the clients' operations are linearizable.
+    fn verdict(&self, history: &History) -> Result<Verdict, String>;
+
+    /// How many of those operations have ended.
+    fn progress(&self, history: &History) -> Result<Progress, String>;
+
+    /// The operations in Jepsen's format.
+    fn export(&self, history: &History) -> Result<String, String>;
+}
+
+/// How many operations have ended, and how many of those with an answer.
+#[derive(Debug, Clone, Copy)]
+pub struct Progress {
+    /// The operations that have ended in any way.
+    pub ended: usize,
+    /// The operations that got an answer.
+    pub answered: usize,
+}
+
+/// What the client of a model records. The number identifies the operation.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ClientEvent<I, O> {
+    Invoked(u64, I),
+    Answered(u64, O),
+    Failed(u64, String),
+    GivenUp(u64, String),
+    /// The user's code has panicked, with this message.
+    Panicked(String),
+}
+
+impl dyn Linearizability {
+    /// The checker of `model` for the clients that record events of this kind.
+    pub(crate) fn of_clients<M>(model: M, kind: String) -> Arc<Self>
+    where
+        M: Model<Input: Serialize + DeserializeOwned, Output: Serialize + DeserializeOwned>
+            + Send
+            + Sync
+            + 'static,
+    {
+        Arc::new(Modelled { model, read: move |history: &History| recorded::<M>(history, &kind) })
+    }
+
+    /// As a checker that can only accept or refuse.
+    pub(crate) fn plain(self: Arc<Self>) -> Checker {
+        Arc::new(move |history| match self.verdict(history)? {
+            Verdict::Linearizable => Ok(()),
+            Verdict::Violation(violation) => Err(violation.to_string()),
+            Verdict::Unknown(why) => Err(why.to_string()),
+        })
+    }
+}
+
+pub(super) struct Modelled<M, R> {
+    pub(super) model: M,
+    pub(super) read: R,
+}
+
+impl<M, R> Linearizability for Modelled<M, R>
+where
+    M: Model<Input: Serialize, Output: Serialize> + Send + Sync,
+    R: Fn(&History) -> Result<Operations<M>, String> + Send + Sync,
+{
+    fn verdict(&self, history: &History) -> Result<Verdict, String> {
+        Ok(check(&self.model, &(self.read)(history)?))
+    }
+
+    fn progress(&self, history: &History) -> Result<Progress, String> {
+        let operations = (self.read)(history)?;
+        Ok(Progress { ended: operations.ended(), answered: operations.answered() })
+    }
+
+    fn export(&self, history: &History) -> Result<String, String> {
+        let log = Log::of(&self.model, &(self.read)(history)?).map_err(|error| error.to_string())?;
+        Ok(log.to_string())
+    }
+}
+
+/// An operation whose client has crashed has no end, so it may have taken effect.
+fn recorded<M>(history: &History, wanted: &str) -> Result<Operations<M>, String>
+where
+    M: Model<Input: DeserializeOwned, Output: DeserializeOwned>,
+{
+    let events = history.select(|event| match event {
+        EventKind::Recorded { label, kind, value, .. } if kind == wanted => Some((label, value)),
+        _ => None,
+    });
+
+    let mut operations = Operations::<M>::new();
+    let mut open = HashMap::new();
+    for (at_ns, (client, value)) in events {
+        let problem = |what: String| format!("at {}, `{client}` {what}", seconds(at_ns));
+        let event = ClientEvent::deserialize(value)
+            .map_err(|error| problem(format!("recorded what cannot be read: {error}")))?;
+        let mut end = |id| {
+            open.remove(&id).ok_or_else(|| problem("ended an operation that it had not invoked".to_owned()))
+        };
+
+        operations.at(Stamp::Time(Duration::from_nanos(at_ns)));
+        match event {
+            ClientEvent::Answered(id, output) => operations.answer(end(id)?, output),
+            ClientEvent::Failed(id, reason) => operations.fail(end(id)?, reason),
+            ClientEvent::GivenUp(id, reason) => operations.give_up(end(id)?, reason),
+            ClientEvent::Panicked(message) => return Err(problem(format!("panicked: {message}"))),
+            ClientEvent::Invoked(id, input) => {
+                open.insert(id, operations.invoke(client, input));
+            }
+        }
+    }
+    Ok(operations)
+}

@@ -1,0 +1,46 @@
+//! The events of a run, the logs of its nodes, and the checkers that read all events after the run.
+//!
+//! The module `history` of `regatta-harness` says what each checker demands.
+
+mod answers;
+mod built_in;
+mod checker;
+mod delivery;
+mod downs;
+mod entities;
+mod event;
+mod finished;
+mod jepsen;
+mod linearizable;
+mod logs;
+mod masked;
+mod names;
+mod order;
+pub mod panics;
+mod recorder;
+mod register;
+mod rules;
+mod spawners;
+pub mod testing;
+
+pub use answers::{ANSWERS_AGAIN, OPERATIONS_OF, is_about_answers, outcomes, unanswered};
+pub use built_in::Subject;
+pub(crate) use built_in::{built_in, built_in_rules};
+pub use checker::{Checker, History};
+pub(crate) use entities::TimedNote;
+pub use entities::{Cause, EntityEvent, EntityHistory, EventOutcome};
+pub use event::{
+    Event, EventKind, MessageEvent, RegisterOperation, SERVICE_FAILED, STATE_ENTERED, STATE_LEFT,
+};
+pub use finished::{BEGUN, DONE, FINISHED, check as check_finished};
+pub(crate) use jepsen::PrintedOperations;
+pub(crate) use linearizable::ClientEvent;
+pub use linearizable::{Linearizability, Progress};
+pub(crate) use logs::{Entered, PRINTED, current_node, enter, enter_for_good, subscriber};
+pub use logs::{Logs, line_time};
+pub use masked::masked;
+pub use panics::NO_PANIC;
+pub use recorder::{Digest, EVENTS_MAX, Recorder};
+pub(crate) use register::{LINEARIZABLE, checker as register_checker};
+pub use rules::{AppliedFault, FinishedRun, LostPacket, Rules, Violation};
+pub(crate) use spawners::Spawners;

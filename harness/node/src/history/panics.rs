@@ -1,0 +1,76 @@
+//! No process panics, and no task, except with a message that the expectation lists.
+
+use super::checker::seconds;
+use super::event::{Event, EventKind};
+use super::masked;
+use super::rules::{FinishedRun, Violation};
+
+/// The name of this checker in a file.
+pub const NO_PANIC: &str = "no-panic";
+
+/// Each message is a rule of its own, so that different panics are different findings.
+pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
+    let panics = run.history.events.iter().filter_map(|event| {
+        let what = if matches!(event.kind, EventKind::Exited { .. }) { "process" } else { "task" };
+        let rule =
+            format!("no {what} panics with \"{}\"", message(event)?.lines().next().unwrap_or_default());
+        Some(Violation::new(rule, describe(event)?))
+    });
+    // Later panics are likely consequences.
+    panics.take(1).collect()
+}
+
+/// The message, if the event is a panic.
+pub fn message(event: &Event) -> Option<&str> {
+    match &event.kind {
+        EventKind::Exited { reason, .. } => reason.strip_prefix("panic: "),
+        EventKind::TaskPanicked { message, .. } => Some(message),
+        _ => None,
+    }
+}
+
+/// What has panicked, when and why, if the event is a panic.
+pub fn describe(event: &Event) -> Option<String> {
+    let who = match &event.kind {
+        EventKind::Exited { node, label, .. } => format!("`{label}` on {node}"),
+        EventKind::TaskPanicked { node: Some(node), place, .. } => format!("a task on {node}, in {place},"),
+        EventKind::TaskPanicked { place, .. } => format!("a task, in {place},"),
+        _ => return None,
+    };
+    Some(format!("{who} panicked at {}: {}", seconds(event.at_ns), message(event)?))
+}
+
+/// Whether the message of a panic begins with one of these texts. Any number matches any other, because ids, counts and the
+/// numbers of nodes differ from run to run.
+pub fn is_among(event: &Event, texts: &[String]) -> bool {
+    let Some(message) = message(event).map(masked) else { return false };
+    // Every message begins with the empty text, so that text stands only for itself.
+    texts.iter().any(|text| message.starts_with(&masked(text)) && text.is_empty() == message.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{EVENTS_MAX, Recorder};
+    use super::*;
+
+    fn panic(message: &str) -> Event {
+        Event {
+            at_ns: 0,
+            kind: EventKind::TaskPanicked { node: None, place: String::new(), message: message.to_owned() },
+        }
+    }
+
+    #[test]
+    fn a_text_matches_the_beginning_of_a_message_with_any_numbers() {
+        let matches = |text: &str| is_among(&panic("tray 12 is empty"), &[text.to_owned()]);
+        assert_eq!(["tray 3 is", "tray 12 is full", "empty", ""].map(matches), [true, false, false, false]);
+    }
+
+    #[test]
+    fn a_panic_outlasts_the_events_of_its_time() {
+        let recorder = Recorder::default();
+        recorder.add(panic("early"));
+        (0..EVENTS_MAX).for_each(|step| recorder.record(EventKind::StepStarted { step }));
+        assert_eq!(recorder.panics(), (vec![panic("early")], false));
+    }
+}

@@ -1,0 +1,102 @@
+//! Notices the panics of tokio's tasks, which no process reports: tokio keeps them for a `JoinHandle` that no one may await.
+//!
+//! The same goes for simulated threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
+
+use std::cell::RefCell;
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Once};
+
+use regatta_os::allocation::uncounted;
+use regatta_os::system;
+
+use crate::history::{EventKind, Recorder, current_node};
+
+/// The bytes of a message that are kept.
+const MESSAGE_BYTES_MAX: usize = 1_000;
+
+/// Whether the panics of nodes are kept from the standard error.
+static IS_QUIET: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    static RECORDER: RefCell<Option<Arc<Recorder>>> = const { RefCell::new(None) };
+    static LAST: RefCell<Option<Panic>> = const { RefCell::new(None) };
+}
+
+#[derive(Clone, Default)]
+struct Panic {
+    /// The file and the line.
+    place: String,
+    message: String,
+}
+
+/// Records the panics of tasks on this thread from now on.
+pub(super) fn adopt_thread(recorder: Arc<Recorder>) {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let before = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            if system::start::has_crashed() {
+                return;
+            }
+            if system::start::is_killed() {
+                let message = panic.payload_as_str().unwrap_or_default();
+                return tracing::info!(
+                    panic = message,
+                    "a destructor has panicked, which a real crash would not have run"
+                );
+            }
+            let recorder = RECORDER.try_with(|recorder| recorder.borrow().clone()).ok().flatten();
+            recorder.iter().for_each(|recorder| record(recorder, panic));
+            if recorder.is_none() || !are_panics_quiet() {
+                // Whether this prints a backtrace depends on the host, so it is no part of the run.
+                uncounted(|| system::real(|| before(panic)));
+            }
+        }));
+    });
+    RECORDER.set(Some(recorder));
+}
+
+/// Keeps thousands of runs from printing the same panic. The findings have the messages.
+pub fn quieten_panics() {
+    IS_QUIET.store(true, Relaxed);
+}
+
+/// Whether [`quieten_panics`] has been called.
+pub fn are_panics_quiet() -> bool {
+    IS_QUIET.load(Relaxed)
+}
+
+/// Drops what a node leaves when it ends. Unless the node was killed, the panic of a destructor counts as that of a task.
+pub(crate) fn end_on_node(node: &str, end: impl FnOnce()) {
+    if panic::catch_unwind(AssertUnwindSafe(end)).is_ok() || system::start::is_killed() {
+        return;
+    }
+
+    let Panic { place, message } = LAST.take().unwrap_or_default();
+    if let Some(recorder) = RECORDER.with_borrow(Clone::clone) {
+        recorder.record(EventKind::TaskPanicked { node: Some(node.to_owned()), place, message });
+    }
+}
+
+/// The place of the last panic on this thread, unless that had another message: a panic that is resumed passes no hook.
+pub(super) fn take_place(message: &str) -> Option<String> {
+    LAST.take().filter(|last| message.starts_with(&last.message)).map(|last| last.place)
+}
+
+fn record(recorder: &Recorder, info: &PanicHookInfo<'_>) {
+    let message = info.payload_as_str().unwrap_or_default();
+    let panic = Panic {
+        place: info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default(),
+        message: message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned(),
+    };
+    let _thread_ends = LAST.try_with(|last| last.replace(Some(panic.clone())));
+
+    if regatta::actor::current().is_none()
+        && (tokio::task::try_id().is_some() || system::threads::is_member())
+    {
+        let Panic { place, message } = panic;
+        let node = current_node().map(|node| node.to_string());
+        recorder.record(EventKind::TaskPanicked { node, place, message });
+    }
+}

@@ -1,0 +1,11 @@
+//! What the harness derives from the views of all nodes, at each observation of a run.
+
+mod changes;
+mod detection;
+mod received;
+mod views;
+
+pub use changes::record_changes;
+pub use detection::DetectionMonitor;
+pub use received::Received;
+pub use views::{Observer, Views, view_text};

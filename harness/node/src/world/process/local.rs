@@ -1,0 +1,79 @@
+//! Starts the program of a node as a child of this OS process.
+
+use std::net::IpAddr;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use futures_util::future::ready;
+use regatta_os::NodeIndex;
+use regatta_os::platform;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::launcher::{Enclosure, Launched, Launcher};
+use super::protocol::NODE_VARIABLE;
+use crate::world::backend::{Boxed, NodeLaunch};
+use crate::world::context::RunContext;
+use crate::world::error::StartError;
+use crate::world::udp::LoopbackNetwork;
+
+/// The launcher of the world `process`.
+pub struct LocalLauncher {
+    context: Arc<RunContext>,
+    network: LoopbackNetwork,
+}
+
+impl LocalLauncher {
+    /// A launcher for the nodes of this run.
+    pub fn new(context: Arc<RunContext>) -> Self {
+        Self { context, network: LoopbackNetwork::new() }
+    }
+
+    /// The process dies with the thread that calls this, which is that of the run.
+    fn spawn(&self, launch: NodeLaunch, program: &Path, identity: &Path) -> Result<Launched, StartError> {
+        let data = self.context.shared.folders.root()?;
+        let mut command = Command::new(program);
+        command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let process = platform::spawning(|| command.spawn())?;
+
+        Ok(Launched {
+            enclosure: Arc::new(ProcessGroup(Pid::from_child(&process))),
+            process,
+            identity: identity.to_owned(),
+            data,
+            fresh: self.network.address(launch.index),
+            clock_ahead_ns: 0,
+        })
+    }
+}
+
+impl Launcher for LocalLauncher {
+    fn first_ip(&self, node: NodeIndex) -> IpAddr {
+        self.network.address(node).ip()
+    }
+
+    fn start(
+        &self,
+        launch: NodeLaunch,
+        program: &Path,
+        identity: &Path,
+    ) -> Boxed<Result<Launched, StartError>> {
+        Box::pin(ready(self.spawn(launch, program, identity)))
+    }
+}
+
+/// The process group that a node's program leads.
+struct ProcessGroup(Pid);
+
+impl Enclosure for ProcessGroup {
+    fn signal(&self, signal: Signal) -> Boxed<()> {
+        let _exited = kill_process_group(self.0, signal);
+        Box::pin(ready(()))
+    }
+
+    fn abandon(&self) -> bool {
+        kill_process_group(self.0, Signal::KILL).is_ok()
+    }
+}

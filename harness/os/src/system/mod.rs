@@ -12,6 +12,7 @@
 //! | `symbols` | those functions |
 //! | `start` | the start of a node to which a thread belongs |
 //! | `threads` | what a thread that takes turns does instead of blocking |
+//! | `slot` | keeps alive what a thread belongs to |
 //! | `escape` | what a simulation does not control |
 
 #![cfg_attr(
@@ -20,6 +21,7 @@
 )]
 
 mod escape;
+mod slot;
 pub mod start;
 // A second definition cannot be linked beside a static C library.
 #[cfg(any(
@@ -27,11 +29,13 @@ pub mod start;
     all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))
 ))]
 mod symbols;
+#[cfg(test)]
+mod tests;
 pub mod threads;
 
 use std::cell::Cell;
+use std::marker::PhantomData;
 use std::net::IpAddr;
-use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +43,7 @@ use parking_lot::MutexGuard;
 use regatta_types::random::Random;
 
 pub use self::escape::{Escape, Escapes};
+use self::slot::Slot;
 use crate::sockets::Sockets;
 
 /// Whether `epoll` and sockets are defined again. Only then does each simulated node have a tokio runtime and sockets of its own.
@@ -94,8 +99,10 @@ pub trait Simulated: Send + Sync {
 }
 
 thread_local! {
-    /// It has no destructor, so that it can be read at any time. An [`Entered`] of this thread keeps it alive.
-    static CURRENT: Cell<Option<NonNull<dyn Simulated>>> = const { Cell::new(None) };
+    /// These have no destructors, so that they can be read at any time.
+    static SYSTEM: Slot<dyn Simulated> = const { Slot::new() };
+    /// Whether calls bypass that system, as they do within [`real`].
+    static IS_REAL: Cell<bool> = const { Cell::new(true) };
     /// See [`watch`].
     static WATCHER: Cell<Option<Watcher>> = const { Cell::new(None) };
 }
@@ -130,21 +137,24 @@ pub fn watch(watcher: Watcher) {
 /// # Panics
 /// If it has one.
 pub fn enter(system: Arc<dyn Simulated>) -> Entered {
-    let pointer = NonNull::from(&*system);
-    assert!(CURRENT.replace(Some(pointer)).is_none(), "simulations are not nested");
-    Entered { _system: system, _not_send: pointer }
+    assert!(!is_simulated(), "simulations are not nested");
+    let before = SYSTEM.with(|slot| slot.replace(Some(system)));
+    IS_REAL.set(false);
+    Entered { before, _not_send: PhantomData }
 }
 
-/// Keeps a simulated system alive while its thread uses it.
+/// Keeps a thread in a simulated system until it is dropped.
 #[must_use]
 pub struct Entered {
-    _system: Arc<dyn Simulated>,
-    _not_send: NonNull<dyn Simulated>,
+    /// The system that an enclosing call of [`real`] bypasses.
+    before: Option<Arc<dyn Simulated>>,
+    _not_send: PhantomData<*const ()>,
 }
 
 impl Drop for Entered {
     fn drop(&mut self) {
-        CURRENT.set(None);
+        IS_REAL.set(true);
+        SYSTEM.with(|slot| slot.replace(self.before.take()));
     }
 }
 
@@ -175,16 +185,23 @@ fn restore_error(_error: &std::io::Error) {
     }
 }
 
-/// Does something with the real clocks and real randomness. It must not drop the [`Entered`] of this thread.
+/// Does something with the real clocks and real randomness.
 pub fn real<T>(work: impl FnOnce() -> T) -> T {
-    struct Restore(Option<NonNull<dyn Simulated>>);
+    struct Restore(bool);
 
     impl Drop for Restore {
+        #[inline]
         fn drop(&mut self) {
-            CURRENT.set(self.0);
+            IS_REAL.set(self.0);
         }
     }
 
-    let _restore = Restore(CURRENT.take());
+    let _restore = Restore(IS_REAL.replace(true));
     work()
+}
+
+/// Whether a simulated system answers the calls of this thread now.
+#[inline]
+fn is_simulated() -> bool {
+    !IS_REAL.get() && SYSTEM.with(Slot::is_set)
 }

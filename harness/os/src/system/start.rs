@@ -1,12 +1,12 @@
 //! The start of a node whose code a thread runs.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::os::fd::RawFd;
-use std::ptr::NonNull;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
+use super::slot::Slot;
 use super::threads::NodeThreads;
 use crate::files::Life;
 
@@ -27,15 +27,15 @@ pub struct Start {
 }
 
 thread_local! {
-    /// It has no destructor, so that it can be read at any time. A [`Following`] of this thread keeps it alive.
-    static CURRENT: Cell<Option<NonNull<Start>>> = const { Cell::new(None) };
+    /// It has no destructor, so that it can be read at any time.
+static CURRENT: Slot<Start> = const { Slot::new() };
 }
 
-/// Lets a thread belong to a start. These must be dropped in the reverse order of their making.
+/// Lets a thread belong to a start. Dropping it returns the thread to the start that it had before.
 #[must_use]
 pub struct Following {
-    _alive: Arc<Start>,
-    before: Option<NonNull<Start>>,
+    before: Option<Arc<Start>>,
+    _not_send: PhantomData<*const ()>,
 }
 
 impl Start {
@@ -47,24 +47,18 @@ impl Start {
 
 /// Lets this thread belong to a start, until the result is dropped.
 pub fn follow(start: &Arc<Start>) -> Following {
-    Following { before: CURRENT.replace(NonNull::new(Arc::as_ptr(start).cast_mut())), _alive: start.clone() }
+    Following { before: CURRENT.with(|slot| slot.replace(Some(start.clone()))), _not_send: PhantomData }
 }
 
 /// This thread's start, for a thread that it starts.
 pub(super) fn current() -> Option<Arc<Start>> {
-    let start = CURRENT.get()?.as_ptr();
-    // SAFETY: the pointer is that of the `Arc` which the latest `Following` of this thread holds.
-    unsafe {
-        Arc::increment_strong_count(start);
-        Some(Arc::from_raw(start))
-    }
+    CURRENT.with(Slot::cloned)
 }
 
 /// Acts on this thread's start, if the thread has one.
 #[inline]
 pub fn with<T>(act: impl FnOnce(&Start) -> T) -> Option<T> {
-    // SAFETY: the latest `Following` of this thread keeps it alive.
-    Some(act(unsafe { CURRENT.get()?.as_ref() }))
+    CURRENT.with(|slot| slot.with(act))
 }
 
 /// Whether this thread runs code of a node that has crashed. On a real machine that code would not run, so nothing counts that
@@ -80,6 +74,6 @@ pub fn is_killed() -> bool {
 
 impl Drop for Following {
     fn drop(&mut self) {
-        CURRENT.set(self.before);
+        CURRENT.with(|slot| slot.replace(self.before.take()));
     }
 }

@@ -3,13 +3,14 @@
 use std::cell::Cell;
 #[cfg(target_os = "linux")]
 use std::ffi::{c_int, c_long};
-use std::ptr::NonNull;
+use std::marker::PhantomData;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
 use std::time::Duration;
 
+use super::slot::Slot;
 use super::start::{self, Start};
-use super::{CURRENT, Simulated, real};
+use super::{IS_REAL, Simulated, is_simulated, real};
 use crate::threads::{
     GroupId, Interruption, Key, Reason, Scope, Slice, ThreadId, Threads, Turn, Wait, Wakeup, is_scheduling,
 };
@@ -37,9 +38,10 @@ pub(super) enum Role {
 }
 
 thread_local! {
-    /// These have no destructors, so that they can be read at any time. A [`Joined`] of this thread keeps the scheduler alive.
+    /// These have no destructors, so that they can be read at any time.
+static THREADS: Slot<Threads> = const { Slot::new() };
     /// Unlike the simulated system, the role stays while the harness answers a call, because it may need a lock for that.
-    static ROLE: Cell<Option<(NonNull<Threads>, Role)>> = const { Cell::new(None) };
+    static ROLE: Cell<Option<Role>> = const { Cell::new(None) };
     /// What is left of this thread's turn. It has no steps on a thread that cannot be preempted.
     static SLICE: Cell<Slice> = const { Cell::new(Slice::whole(0)) };
     static TURNS_BEGUN: Cell<u64> = const { Cell::new(0) };
@@ -57,9 +59,8 @@ static IN_USE: AtomicUsize = AtomicUsize::new(0);
 /// Keeps a thread in its role until it is dropped.
 #[must_use]
 pub struct Joined {
-    _threads: Arc<Threads>,
     role: Role,
-    _not_send: NonNull<Threads>,
+    _not_send: PhantomData<*const ()>,
 }
 
 /// Makes this thread the one that runs these threads.
@@ -82,14 +83,14 @@ extern "C" fn leave_in_child() {
     IN_USE.store(0, Relaxed);
     if ROLE.take().is_some() {
         SLICE.set(Slice::whole(0));
-        CURRENT.set(None);
+        IS_REAL.set(true);
     }
 }
 
 pub(super) fn join(threads: &Arc<Threads>, role: Role) -> Joined {
-    let pointer = NonNull::from(&**threads);
-    ROLE.set(Some((pointer, role)));
-    Joined { _threads: threads.clone(), role, _not_send: pointer }
+    THREADS.with(|slot| slot.replace(Some(threads.clone())));
+    ROLE.set(Some(role));
+    Joined { role, _not_send: PhantomData }
 }
 
 impl Drop for Joined {
@@ -99,6 +100,7 @@ impl Drop for Joined {
         if self.role == Role::Simulation {
             IN_USE.fetch_sub(1, Relaxed);
         }
+        THREADS.with(|slot| slot.replace(None));
     }
 }
 
@@ -127,15 +129,14 @@ pub fn is_on_node() -> bool {
 
 #[inline]
 pub(super) fn role() -> Option<Role> {
-    ROLE.get().filter(|_| !is_scheduling()).map(|(_, role)| role)
+    ROLE.get().filter(|_| !is_scheduling())
 }
 
 /// Acts on the scheduler of this thread, with the real clock.
 #[inline]
 pub(super) fn with_threads<T>(act: impl FnOnce(&Threads, Role) -> T) -> Option<T> {
-    let (threads, role) = ROLE.get().filter(|_| !is_scheduling())?;
-    // SAFETY: the `Joined` of this thread keeps it alive.
-    Some(real(|| act(unsafe { threads.as_ref() }, role)))
+    let role = role()?;
+    THREADS.with(|slot| slot.with(|threads| real(|| act(threads, role))))
 }
 
 /// When a wait times out that begins now.
@@ -271,7 +272,7 @@ pub(super) fn count_mutex(change: i32) {
 #[cold]
 pub(super) fn preempt(why: Interruption) {
     // Without a simulated system, the harness is answering a call of this thread, and holds its own locks.
-    if CURRENT.get().is_some() && MUTEXES_HELD.get() == 0 {
+    if is_simulated() && MUTEXES_HELD.get() == 0 {
         interrupt(why);
     }
 }

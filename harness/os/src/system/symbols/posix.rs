@@ -7,15 +7,16 @@ use std::{ptr, slice};
 
 use libc::{clockid_t, pthread_attr_t, timespec};
 
-use crate::system::{CURRENT, Simulated, SocketUse, WATCHER, real, threads};
+use crate::system::{IS_REAL, SYSTEM, Simulated, SocketUse, WATCHER, real, threads};
 use crate::threads::Reason;
 
 /// Asks the simulated system of this thread, if it has one.
 #[inline]
 pub(super) fn simulated<T>(ask: impl FnOnce(&dyn Simulated) -> T) -> Option<T> {
-    // SAFETY: the `Entered` of this thread keeps it alive, and no method of it drops that.
-    let system = unsafe { CURRENT.get()?.as_ref() };
-    Some(real(|| ask(system)))
+    if IS_REAL.get() {
+        return None;
+    }
+    SYSTEM.with(|slot| slot.with(|system| real(|| ask(system))))
 }
 
 /// The C library's own function with this name and type.

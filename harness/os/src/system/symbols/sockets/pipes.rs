@@ -15,7 +15,7 @@ use super::blocking::{Attempt, Blocked, Direction};
 use super::undecided::is_blocking;
 use super::{Answer, Call, checked, in_simulation, transfer};
 use crate::sockets::{Descriptor, PipeId};
-use crate::system::{CURRENT, threads};
+use crate::system::{is_simulated, threads};
 use crate::threads::Key;
 
 /// Makes a pipe, if this node's threads take turns. `open` makes the real call, and returns its result and the new descriptors.
@@ -48,7 +48,7 @@ pub(in crate::system::symbols) fn starts_program() {
 /// The arguments are right for `write`.
 #[inline]
 pub(super) unsafe fn write_unseen(number: c_int, data: *const c_void, length: usize) -> Answer {
-    if !threads::are_in_use() || length != size_of::<u64>() || CURRENT.get().is_some() || number < 0 {
+    if !threads::are_in_use() || length != size_of::<u64>() || is_simulated() || number < 0 {
         return None;
     }
     // SAFETY: it is not closed here. If it is not open, each use of it fails.

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use rustix::thread::futex::{self, Flags, Timespec};
 
 use super::Answer;
-use crate::system::CURRENT;
+use crate::system::is_simulated;
 use crate::system::symbols::posix::{clock_gettime, simulated, to_duration, to_timespec};
 use crate::system::threads::{self, Role};
 use crate::threads::{Key, Reason, Scope, Wait, Wakeup};
@@ -44,7 +44,7 @@ pub(in crate::system::symbols) unsafe fn wait(
     });
     let wait = on_address(address, deadline_ns);
 
-    let is_simulated = CURRENT.get().is_some();
+    let is_simulated = is_simulated();
     let wakeup = if role != Role::Simulation || is_simulated && threads::is_on_node() {
         threads::wait(wait, &is_blocked)?
     } else {

@@ -22,14 +22,16 @@ const SIGNALLED: i32 = 128;
 /// The caller is the only thread of a process that `fork` has just made.
 pub(super) unsafe fn leave_waiter() -> Result<()> {
     // Finds out whether the kernel has this call, while an error can still be reported.
-    close_range(u32::MAX, u32::MAX)?;
+    // SAFETY: no descriptor has this number.
+    unsafe { close_range(u32::MAX, u32::MAX) }?;
     // SAFETY: as for this function.
     if unsafe { fork() }?.is_none() {
         return Ok(());
     }
 
     block_signals();
-    let _checked = close_range(0, u32::MAX);
+    // SAFETY: the only thread uses no descriptor from here on, handles no signal, and exits without destructors.
+    let _checked = unsafe { close_range(0, u32::MAX) };
     exit(wait(WaitOptions::empty()).ok().flatten().map_or(1, |(_, status)| code(status)))
 }
 
@@ -47,7 +49,8 @@ pub(super) unsafe fn leave_init(control: BorrowedFd<'_>) -> Result<()> {
 
     block_signals();
     let kept = control.as_raw_fd().cast_unsigned();
-    let _checked = (close_range(0, kept - 1), close_range(kept + 1, u32::MAX));
+    // SAFETY: of these descriptors, the only thread uses none again. It handles no signal, and exits without destructors.
+    let _checked = unsafe { (close_range(0, kept - 1), close_range(kept + 1, u32::MAX)) };
     let code = serve(node, control).unwrap_or(SIGNALLED + libc::SIGKILL);
 
     // The kernel would do this too, but only after it has closed the socket, on which the harness waits.
@@ -89,14 +92,19 @@ fn code(status: WaitStatus) -> i32 {
 }
 
 /// Returns the child, and `None` in the child.
+///
+/// # Safety
+/// The process has one thread.
 unsafe fn fork() -> Result<Option<Pid>> {
     // SAFETY: the process has one thread.
     checked(unsafe { libc::fork() }.into()).map(|pid| Pid::from_raw(pid as i32))
 }
 
-fn close_range(first: u32, last: u32) -> Result<()> {
+/// # Safety
+/// Nothing that owns one of these descriptors is used or dropped afterwards.
+unsafe fn close_range(first: u32, last: u32) -> Result<()> {
     let [first, last, flags] = [first, last, 0].map(|number| number as libc::c_ulong);
-    // SAFETY: the caller exits without using or dropping what owns these descriptors.
+    // SAFETY: as for this function.
     checked(unsafe { libc::syscall(libc::SYS_close_range, first, last, flags) }).map(drop)
 }
 

@@ -170,10 +170,10 @@ pub fn release_file_locks(_start: &start::Start) {
     symbols::threads::file_locks::release_all(_start);
 }
 
-/// Lets the simulated thread with this handle give up its turn if it waits for a spin lock.
-pub fn probe_for_spin_lock(_handle: u64) {
+/// Lets the simulated thread with this id in the kernel give up its turn if it waits for a spin lock.
+pub fn probe_for_spin_lock(_kernel_id: i32) {
     #[cfg(all(shared_glibc, not(regatta_portable)))]
-    symbols::threads::spin_locks::probe(_handle);
+    symbols::threads::spin_locks::probe(_kernel_id);
 }
 
 /// Sets `errno` to what it was.

@@ -36,8 +36,8 @@ pub struct Threads {
     simulation_gate: Arc<Condvar>,
     /// Tells a listing that a thread has left its backtrace.
     traced: Condvar,
-    /// Asks the thread with this handle to give up its turn if it waits for a spin lock.
-    probe: fn(u64),
+    /// Asks the thread with this id in the kernel to give up its turn if it waits for a spin lock.
+    probe: fn(i32),
     /// Whether [`run`](Self::run) may have something to do, apart from deadlines.
     needs_run: AtomicBool,
     /// That of the scheduler, readable without the lock.
@@ -66,8 +66,10 @@ struct State {
 struct Member {
     group: GroupId,
     gate: Arc<Condvar>,
-    /// What the operating system calls it.
+    /// What the C library calls it.
     handle: Option<u64>,
+    /// What the kernel calls it.
+    kernel_id: Option<i32>,
     name: Option<String>,
     /// Whether a [`Key::UnseenEvent`] has come while it did not wait. It may have looked for events just before that.
     has_missed_event: bool,
@@ -79,8 +81,8 @@ type Locked<'a> = MutexGuard<'a, State>;
 
 /// For the simulation's thread. Its clock must be the real one during these calls.
 impl Threads {
-    /// A simulation without threads. `probe` gets the handle of a thread that may wait for a spin lock.
-    pub fn new(random: Random, probe: fn(u64)) -> Self {
+    /// A simulation without threads. `probe` gets the kernel's id of a thread that may wait for a spin lock.
+    pub fn new(random: Random, probe: fn(i32)) -> Self {
         let state = State {
             scheduler: Scheduler::new(random),
             turn: None,
@@ -234,6 +236,7 @@ impl Threads {
                 group,
                 gate,
                 handle: None,
+                kernel_id: None,
                 name: None,
                 has_missed_event: false,
                 wants_backtrace: false,
@@ -255,6 +258,11 @@ impl Threads {
     /// The thread with this handle, unless it has come to its end.
     pub(crate) fn find(&self, handle: u64) -> Option<ThreadId> {
         self.with(|state| state.members.iter().find(|(_, it)| it.handle == Some(handle)).map(|(id, _)| *id))
+    }
+
+    /// Lets the thread be probed.
+    pub(crate) fn set_kernel_id(&self, id: ThreadId, kernel_id: i32) {
+        self.with(|mut state| state.member(id).kernel_id = Some(kernel_id));
     }
 
     pub(crate) fn set_name(&self, id: ThreadId, name: String) {
@@ -360,7 +368,7 @@ impl Threads {
         let state =
             self.simulation_gate.wait_timeout(state, PROBE_EVERY).unwrap_or_else(PoisonError::into_inner).0;
         if state.turns == turns && state.scheduler.has_alternative() {
-            state.members.get(&state.holder()).and_then(|member| member.handle).map(self.probe);
+            state.members.get(&state.holder()).and_then(|member| member.kernel_id).map(self.probe);
         }
         state
     }

@@ -105,6 +105,7 @@ unsafe fn enter(launch: *mut Launch) -> (Body, *mut c_void) {
         unsafe { (node_threads(&(*launch).start).threads.begin((*launch).id), *Box::from_raw(launch)) };
 
     let node = node_threads(&start);
+    node.threads.set_kernel_id(id, rustix::thread::gettid().as_raw_nonzero().get());
     let joined = threads::join(&node.threads, Role::Member(id));
     (node.adopt)();
     let guards = (system::enter(node.system.clone()), start::follow(&start), joined);

@@ -25,10 +25,10 @@ thread_local! {
     static FIRST_SEEN: Cell<(u64, Duration)> = const { Cell::new((0, Duration::ZERO)) };
 }
 
-/// The handle must be that of a thread which has not ended.
-pub(in crate::system) fn probe(handle: libc::pthread_t) {
+/// Unlike a `pthread_t`, the id is no pointer. The kernel refuses it unless it names a thread of this program.
+pub(in crate::system) fn probe(kernel_id: libc::pid_t) {
     static HANDLER: Once = Once::new();
-    // SAFETY: the action consists of integers, the handler has the type that it asks for, and the thread exists.
+    // SAFETY: the action consists of integers, and the handler has the type that it asks for. Any thread may run the handler.
     unsafe {
         HANDLER.call_once(|| {
             let mut action: libc::sigaction = std::mem::zeroed();
@@ -36,7 +36,7 @@ pub(in crate::system) fn probe(handle: libc::pthread_t) {
             action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
             libc::sigaction(SIGNAL, &raw const action, std::ptr::null_mut());
         });
-        libc::pthread_kill(handle, SIGNAL);
+        libc::syscall(libc::SYS_tgkill, libc::getpid(), kernel_id, SIGNAL);
     }
 }
 

@@ -18,6 +18,7 @@ use super::listing::{self, Activity, Listed};
 use super::preemption::Preemption;
 use super::scheduler::{GroupId, Interruption, Scheduler, Scope, ThreadId, Turn};
 use super::wait::{Key, Wait};
+use crate::allocation::uncounted;
 
 thread_local! {
     /// It has no destructor, so that it can be read at any time.
@@ -71,10 +72,21 @@ struct Member {
     /// What the kernel calls it.
     kernel_id: Option<i32>,
     name: Option<String>,
+    /// Set while it sleeps in a signal handler.
+    spin: Option<Spin>,
     /// Whether a [`Key::UnseenEvent`] has come while it did not wait. It may have looked for events just before that.
     has_missed_event: bool,
     wants_backtrace: bool,
     backtrace: Option<Backtrace>,
+}
+
+/// How far a thread has come in [`Threads::interrupt_spin`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Spin {
+    /// It still has the turn in which it has spun.
+    Noticed,
+    /// It has lost that turn, and goes on with its next turn.
+    Interrupted,
 }
 
 type Locked<'a> = MutexGuard<'a, State>;
@@ -238,6 +250,7 @@ impl Threads {
                 handle: None,
                 kernel_id: None,
                 name: None,
+                spin: None,
                 has_missed_event: false,
                 wants_backtrace: false,
                 backtrace: None,
@@ -286,10 +299,27 @@ impl Threads {
         })
     }
 
+    /// For [`Interruption::Spinning`], the calling thread neither allocates nor frees.
     pub(crate) fn interrupt(&self, id: ThreadId, why: Interruption) -> Turn {
+        if why == Interruption::Spinning {
+            return self.interrupt_spin(id);
+        }
         self.with(|mut state| {
             state.scheduler.interrupt(id, why);
             self.switch(state, id).own_turn()
+        })
+    }
+
+    /// A signal handler calls this, perhaps within the allocator. So the thread only sleeps, and the simulation's thread
+    /// [does the rest](Self::act_for_spinner).
+    fn interrupt_spin(&self, id: ThreadId) -> Turn {
+        self.with(|mut state| {
+            state.member(id).spin = Some(Spin::Noticed);
+            self.simulation_gate.notify_one();
+
+            let gate = self.gate(&state, id);
+            let woken = gate.wait_while(state, |state| state.member(id).spin.is_some());
+            woken.unwrap_or_else(PoisonError::into_inner).own_turn()
         })
     }
 
@@ -333,11 +363,12 @@ impl Threads {
         self.sleep(self.lock(), id)
     }
 
-    /// Returns the gate of the thread that has the turn now.
+    /// Returns the gate of the thread that has the turn now, or of the thread that acts for it.
     fn choose_next(&self, state: &mut State) -> Arc<Condvar> {
         state.turn = state.scheduler.next();
         state.turns += 1;
-        self.gate(state, state.holder())
+        let actor = if state.spin_of_holder().is_some() { ThreadId::SIMULATION } else { state.holder() };
+        self.gate(state, actor)
     }
 
     fn sleep<'a>(&'a self, mut state: Locked<'a>, id: ThreadId) -> Locked<'a> {
@@ -348,13 +379,37 @@ impl Threads {
                 member.backtrace = Some(Backtrace::force_capture());
                 self.traced.notify_one();
             }
-            state = if id == ThreadId::SIMULATION {
-                self.watch(state)
-            } else {
+            state = if id != ThreadId::SIMULATION {
                 gate.wait(state).unwrap_or_else(PoisonError::into_inner)
+            } else if let Some(spin) = state.spin_of_holder() {
+                uncounted(|| self.act_for_spinner(state, spin))
+            } else {
+                self.watch(state)
             };
         }
+        self.await_predecessor(state)
+    }
 
+    /// The simulation's thread ends or begins the turn of a thread that sleeps in a signal handler.
+    fn act_for_spinner<'a>(&'a self, mut state: Locked<'a>, spin: Spin) -> Locked<'a> {
+        let id = state.holder();
+        match spin {
+            Spin::Noticed => {
+                state.member(id).spin = Some(Spin::Interrupted);
+                state.scheduler.interrupt(id, Interruption::Spinning);
+                self.choose_next(&mut state).notify_one();
+            }
+            Spin::Interrupted => {
+                state = self.await_predecessor(state);
+                state.member(id).spin = None;
+                state.member(id).gate.notify_one();
+            }
+        }
+        state
+    }
+
+    /// If the last turn was the end of a thread, waits until that thread is gone.
+    fn await_predecessor<'a>(&'a self, mut state: Locked<'a>) -> Locked<'a> {
         // The thread that ends may still need the lock, to wake another.
         let Some(await_exit) = state.await_exit.take() else { return state };
         drop(state);
@@ -367,7 +422,7 @@ impl Threads {
         let turns = state.turns;
         let state =
             self.simulation_gate.wait_timeout(state, PROBE_EVERY).unwrap_or_else(PoisonError::into_inner).0;
-        if state.turns == turns && state.scheduler.has_alternative() {
+        if state.turns == turns && state.spin_of_holder().is_none() && state.scheduler.has_alternative() {
             state.members.get(&state.holder()).and_then(|member| member.kernel_id).map(self.probe);
         }
         state
@@ -411,10 +466,13 @@ impl Threads {
         listing::text(listed, has_ended_threads)
     }
 
-    /// A thread can only trace its own stack, so this asks it to. The thread that runs cannot be asked.
+    /// A thread can only trace its own stack, so this asks it to. The thread that runs cannot be asked, nor can a thread
+    /// in a signal handler, because tracing allocates.
     fn backtrace<'a>(&'a self, mut state: Locked<'a>, id: ThreadId) -> (Locked<'a>, Option<Backtrace>) {
         let is_running = state.holder() == id;
-        let Some(member) = state.members.get_mut(&id).filter(|_| !is_running) else { return (state, None) };
+        let Some(member) = state.members.get_mut(&id).filter(|it| !is_running && it.spin.is_none()) else {
+            return (state, None);
+        };
         member.wants_backtrace = true;
         member.gate.notify_one();
 
@@ -440,6 +498,10 @@ impl Threads {
 impl State {
     fn holder(&self) -> ThreadId {
         self.turn.map_or(ThreadId::SIMULATION, |turn| turn.thread)
+    }
+
+    fn spin_of_holder(&self) -> Option<Spin> {
+        self.members.get(&self.holder())?.spin
     }
 
     fn own_turn(&self) -> Turn {

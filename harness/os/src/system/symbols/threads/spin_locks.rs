@@ -40,7 +40,9 @@ pub(in crate::system) fn probe(kernel_id: libc::pid_t) {
     }
 }
 
-/// A thread that spins is in no call of the allocator, so the handler may lock and allocate as a called function may.
+/// Allocators spin too, so the handler must neither allocate nor free. It reads thread-local values that have no destructors,
+/// takes the scheduler's lock, and sleeps on a condition variable. Both are plain futexes. The interrupted code does not hold
+/// that lock, because a thread counts as no member while it is in the scheduler.
 unsafe extern "C" fn on_signal(_: c_int, _: *mut siginfo_t, context: *mut c_void) {
     // SAFETY: the kernel gives a context to a handler with `SA_SIGINFO`.
     if !threads::is_member() || !is_at_hint(unsafe { &*context.cast() }) {
@@ -78,4 +80,81 @@ fn is_at_hint(context: &ucontext_t) -> bool {
         is_on_page && unsafe { std::slice::from_raw_parts(address as *const u8, hint.len()) } == hint
     };
     HINTS.iter().any(|hint| is_at(next, hint) || is_at(next - hint.len(), hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+    use std::thread;
+
+    use regatta_types::random::Random;
+
+    use super::*;
+    use crate::allocation::{allocations_of_load, count_only_this_thread};
+    use crate::system::start::{self, Start};
+    use crate::system::tests::still;
+    use crate::system::threads::NodeThreads;
+    use crate::threads::{Preemption, Threads};
+
+    #[test]
+    fn a_probe_ignores_an_id_that_names_no_thread() {
+        [0, -1, i32::MAX].into_iter().for_each(probe);
+    }
+
+    #[test]
+    fn threads_that_spin_let_the_holder_run_and_allocate_nothing() {
+        // Valgrind delivers signals only between its blocks of instructions.
+        if crate::platform::is_under_valgrind() {
+            return;
+        }
+        for seed in 0..10 {
+            let all = Arc::new(Threads::new(Random::new(seed), probe));
+            let joined = threads::run_here(&all);
+            let owner = spawn_on_node(&all, contend);
+            let mut now_ns = 0;
+            while let Some(next_ns) = all.run(now_ns) {
+                // A listing must not make a thread trace its stack within the handler.
+                all.list();
+                now_ns = next_ns;
+            }
+            drop(joined);
+            assert_eq!(owner.join().expect("it ends"), [Some(0); 2], "seed {seed}");
+        }
+    }
+
+    fn spawn_on_node<T: Send + 'static>(all: &Arc<Threads>, body: fn() -> T) -> thread::JoinHandle<T> {
+        let node = NodeThreads {
+            threads: all.clone(),
+            group: all.add_group("n", Preemption::at_wakes()),
+            system: still(),
+            adopt: Box::new(|| ()),
+            sync_times: Box::new(Default::default),
+        };
+        let _start = start::follow(&Arc::new(Start::new(Some(node))));
+        let _system = crate::system::enter(still());
+        thread::spawn(body)
+    }
+
+    /// Returns the allocations of two threads while they wait for a spin lock. One can get its turn from the other's end.
+    fn contend() -> [Option<u64>; 2] {
+        let is_locked = AtomicBool::new(true);
+        let have_begun = [false; 2].map(AtomicBool::new);
+        let spin = |has_begun: &AtomicBool| {
+            count_only_this_thread();
+            has_begun.store(true, SeqCst);
+            while is_locked.load(SeqCst) {
+                std::hint::spin_loop();
+            }
+            allocations_of_load()
+        };
+        thread::scope(|scope| {
+            let spinners = have_begun.each_ref().map(|has_begun| scope.spawn(|| spin(has_begun)));
+            while !have_begun.iter().all(|has_begun| has_begun.load(SeqCst)) {
+                thread::yield_now();
+            }
+            is_locked.store(false, SeqCst);
+            spinners.map(|spinner| spinner.join().expect("it ends"))
+        })
+    }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use regatta_types::FileSystem;
 use regatta_types::random::Random;
 
+use super::disk::WHOLE;
 use super::pages::{PAGE, Page, Pages, SECTOR, sectors};
 use super::survival::Survival;
 
@@ -104,6 +105,8 @@ impl Content {
             }
             stays
         });
+        debug_assert_eq!(self.durable.len, self.visible.len, "each sync makes the length durable");
+        debug_assert!(*bytes != WHOLE || self.unsynced.is_empty(), "a whole sync leaves nothing at risk");
     }
 
     /// Lets the sync of these bytes fail. Returns false if it has nothing to write, and so cannot fail.
@@ -117,8 +120,10 @@ impl Content {
 
     /// Drops from the cache what failed syncs have left there.
     pub(super) fn forget_failed_writes(&mut self) {
+        let len = self.visible.len;
         self.visible = self.durable.clone();
         self.unsynced.iter().for_each(|change| change.apply(&mut self.visible));
+        debug_assert_eq!(self.visible.len, len, "the unsynced changes lead to the visible length");
         self.visible.truncate(self.visible.len);
     }
 
@@ -135,6 +140,7 @@ impl Content {
         let unit = if random.happens(0.5) { SECTOR } else { PAGE };
         let mut arrived_by_unit = BTreeMap::new();
 
+        let synced_len = self.durable.len;
         let mut left = std::mem::take(&mut self.durable);
         // What was written behind a lost truncation went to new blocks, which the file has not got.
         let mut lost_from = u64::MAX;
@@ -156,6 +162,9 @@ impl Content {
                 Change::Shrink(len) => lost_from = lost_from.min(*len),
             }
         }
+        let lengths = || self.unsynced.iter().filter_map(Change::new_len).chain([synced_len]);
+        debug_assert!(lengths().any(|len| len <= left.len), "only a truncation removes synced bytes");
+        debug_assert!(lengths().any(|len| len >= left.len), "a file is no longer than it has been");
         left.truncate(left.len);
         *self = Self::durable(left);
     }
@@ -167,6 +176,13 @@ impl Change {
             Self::Page(index, page) => drop(file.pages.insert(*index, page.clone())),
             Self::Append(len) | Self::Grow(len) => file.len = *len,
             Self::Shrink(len) => file.truncate(*len),
+        }
+    }
+
+    const fn new_len(&self) -> Option<u64> {
+        match self {
+            Self::Page(..) => None,
+            Self::Append(len) | Self::Grow(len) | Self::Shrink(len) => Some(*len),
         }
     }
 

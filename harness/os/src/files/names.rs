@@ -83,6 +83,10 @@ impl Names {
     }
 
     pub(super) fn change(&mut self, change: Change) {
+        debug_assert!(
+            change.updates.iter().all(|update| self.get(&update.entry) == update.before),
+            "a change starts from the visible entries"
+        );
         change.apply(&mut self.visible);
         self.unsynced.push_back(change);
         if self.unsynced.len() > UNSYNCED_MAX {
@@ -92,6 +96,7 @@ impl Names {
 
     pub(super) fn sync_all(&mut self) {
         self.sync(|_| true);
+        debug_assert_eq!(self.durable, self.visible, "syncs in any order lead to the visible entries");
     }
 
     pub(super) fn sync_folder(&mut self, folder: FileId) {

@@ -16,6 +16,8 @@
 //! | `remarks` | what the report says about the network |
 //! | `packet`, `options` | plain data |
 
+#![forbid(unsafe_code)]
+
 mod chunks;
 mod descriptors;
 mod hosts;

@@ -12,6 +12,8 @@
 //! | `listing` | says where the threads wait |
 //! | `frames` | picks the frames of a backtrace that a listing shows |
 
+#![forbid(unsafe_code)]
+
 mod frames;
 mod listing;
 mod preemption;

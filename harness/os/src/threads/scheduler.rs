@@ -169,11 +169,13 @@ impl Scheduler {
             }
             self.threads.remove(&id);
         }
+        debug_assert!(self.lists_match_states(), "nothing can wake a thread of an ended group");
         members
     }
 
     /// The running thread begins to wait.
     pub(super) fn wait(&mut self, id: ThreadId, mut wait: Wait) {
+        debug_assert!(self.is_running(id), "only a running thread begins to wait");
         // `poll` may list a descriptor twice.
         wait.keys.sort_unstable();
         wait.keys.dedup();
@@ -201,6 +203,7 @@ impl Scheduler {
 
     /// The running thread gives up its turn, and stays ready unless it is delayed.
     pub(super) fn interrupt(&mut self, id: ThreadId, why: Interruption) {
+        debug_assert!(self.is_running(id), "only a running thread is interrupted");
         self.make_ready(id, None);
         let work = &mut self.thread(id).work;
         match why {
@@ -321,12 +324,17 @@ impl Scheduler {
         Some((wait, *since_ns))
     }
 
+    pub(super) fn is_running(&self, id: ThreadId) -> bool {
+        matches!(self.threads.get(&id), Some(Thread { state: State::Running, .. }))
+    }
+
     /// Whether it has worked at each tick since it last had a rest.
     pub(super) fn is_busy(&self, id: ThreadId) -> bool {
         self.threads.get(&id).is_some_and(|thread| thread.work.is_busy)
     }
 
     fn begin_turn(&mut self, id: ThreadId) -> Turn {
+        debug_assert!(self.may_run(id), "a paused thread runs only to end a wait of the simulation");
         let State::Ready(timed_out_ns) = self.withdraw(id) else {
             unreachable!("only a ready thread is chosen")
         };
@@ -352,6 +360,7 @@ impl Scheduler {
     }
 
     fn delay(&mut self, id: ThreadId, until_ns: u64) {
+        debug_assert!(until_ns > self.now_ns, "a delay lets time pass");
         let State::Ready(timed_out_ns) = self.withdraw(id) else {
             unreachable!("only a ready thread is delayed")
         };
@@ -381,6 +390,11 @@ impl Scheduler {
     /// Takes a thread out of all lists, so that it counts as running. Returns its state.
     fn withdraw(&mut self, id: ThreadId) -> State {
         let state = std::mem::replace(&mut self.thread(id).state, State::Running);
+        debug_assert_eq!(
+            self.ready.contains(&id),
+            matches!(state, State::Ready(_)),
+            "exactly the ready threads are listed"
+        );
         match &state {
             State::Running => {}
             State::Ready(_) => self.ready.retain(|other| *other != id),
@@ -397,6 +411,20 @@ impl Scheduler {
             }
         }
         state
+    }
+
+    /// Whether each entry of a list names a thread in the state for that list. This is too slow for each turn.
+    fn lists_match_states(&self) -> bool {
+        let state = |id| self.threads.get(id).map(|thread| &thread.state);
+        let waits_for = |id, key| self.waiting(id).is_some_and(|(wait, _)| wait.keys.contains(key));
+        let deadline_ns = |id| match state(id)? {
+            State::Waiting { wait, .. } => wait.deadline_ns,
+            State::Delayed { until_ns, .. } => Some(*until_ns),
+            State::Running | State::Ready(_) => None,
+        };
+        self.ready.iter().all(|id| matches!(state(id), Some(State::Ready(_))))
+            && self.waiters.iter().all(|(key, ids)| ids.iter().all(|id| waits_for(*id, key)))
+            && self.deadlines.iter().all(|(at_ns, id)| deadline_ns(id) == Some(*at_ns))
     }
 
     fn runnable(&self) -> impl Iterator<Item = ThreadId> {

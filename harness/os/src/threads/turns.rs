@@ -221,6 +221,7 @@ impl Threads {
     }
 
     fn advance_to(&self, state: &mut State, now_ns: u64) {
+        debug_assert_eq!(state.holder(), ThreadId::SIMULATION, "time stands still during a turn");
         state.scheduler.advance_to(now_ns);
         self.now_ns.store(state.scheduler.now_ns(), Relaxed);
         self.needs_run.store(true, Relaxed);
@@ -326,7 +327,9 @@ impl Threads {
     /// Passes the turn on for good. The successor calls `await_exit` first.
     pub(crate) fn end(&self, id: ThreadId, await_exit: Box<dyn FnOnce() + Send>) {
         self.with(|mut state| {
+            debug_assert_eq!(state.holder(), id, "a thread keeps the turn until its end");
             state.remove(id);
+            debug_assert!(state.await_exit.is_none(), "no thread runs beside one that ends");
             state.await_exit = Some(await_exit);
             let gate = self.choose_next(&mut state);
             drop(state);
@@ -353,6 +356,7 @@ impl Threads {
 
     /// Gives the turn to the thread that is next, and sleeps until it comes back.
     fn switch<'a>(&'a self, mut state: Locked<'a>, id: ThreadId) -> Locked<'a> {
+        debug_assert_eq!(state.holder(), id, "only the thread that has the turn passes it on");
         let gate = self.choose_next(&mut state);
         if state.holder() == id {
             return state;
@@ -365,6 +369,10 @@ impl Threads {
 
     /// Returns the gate of the thread that has the turn now, or of the thread that acts for it.
     fn choose_next(&self, state: &mut State) -> Arc<Condvar> {
+        debug_assert!(
+            state.turn.is_none_or(|turn| !state.scheduler.is_running(turn.thread)),
+            "one thread runs at a time"
+        );
         state.turn = state.scheduler.next();
         state.turns += 1;
         let actor = if state.spin_of_holder().is_some() { ThreadId::SIMULATION } else { state.holder() };

@@ -134,6 +134,7 @@ impl Disk {
             modified: metadata.modified()?,
             attributes,
         };
+        debug_assert!(!self.files.contains_key(&id), "an id is never used again");
         self.files.insert(id, file);
         self.by_inode.insert(inode, id);
         Ok(())
@@ -194,6 +195,7 @@ impl Disk {
         let needed = BTreeSet::from_iter(needed);
         let mut has_dropped_folder = false;
         for file in self.removed.extract_if(.., |file| !needed.contains(file)) {
+            debug_assert!(self.files.get(&file).is_none_or(|it| it.links == 0), "a file with a name is kept");
             has_dropped_folder |= matches!(self.files.remove(&file), Some(File { body: Body::Folder, .. }));
         }
         if has_dropped_folder {

@@ -13,7 +13,10 @@ use crate::system::{Escape, threads};
 
 impl Call<'_> {
     /// Takes note of a new socket. It is closed if that fails.
-    pub(super) fn opened(&mut self, number: c_int, domain: c_int, style: c_int) -> Result<(), Errno> {
+    ///
+    /// # Safety
+    /// Nothing else knows this number.
+    pub(super) unsafe fn opened(&mut self, number: c_int, domain: c_int, style: c_int) -> Result<(), Errno> {
         let protocol = match style & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
             _ if ![libc::AF_INET, libc::AF_INET6].contains(&domain) => None,
             libc::SOCK_STREAM => Some(Protocol::Tcp),
@@ -151,7 +154,8 @@ impl Call<'_> {
         if address.port() == 0 {
             // A socket that no longer blocks is on its way to tokio, and its port must follow from the seed.
             if !is_blocking(number) {
-                undo_steps(&numbers, socket).ok()?;
+                // SAFETY: the model has these numbers for the socket.
+                unsafe { undo_steps(&numbers, socket) }.ok()?;
             }
             let is_real = socket.steps_done > 0 && socket.refusal.is_none();
             socket.has_real_port = is_real;

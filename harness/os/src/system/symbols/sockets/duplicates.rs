@@ -22,8 +22,12 @@ impl Call<'_> {
 }
 
 /// Answers `dup3` on any thread. The target is closed only if the call succeeds, and its number is never free meanwhile.
-pub(super) fn replace(number: c_int, target: c_int, flags: c_int) -> Result<isize, Errno> {
-    replace_in_kernel(number, target, flags)?;
+///
+/// # Safety
+/// The caller acts for the owner of `target`, if that is open.
+pub(super) unsafe fn replace(number: c_int, target: c_int, flags: c_int) -> Result<isize, Errno> {
+    // SAFETY: as the caller says.
+    unsafe { replace_in_kernel(number, target, flags) }?;
     forget(target);
     in_simulation(|call| {
         let descriptors = &mut call.sockets.descriptors;
@@ -34,8 +38,11 @@ pub(super) fn replace(number: c_int, target: c_int, flags: c_int) -> Result<isiz
 }
 
 /// A `dup3` of which no simulation learns.
-pub(super) fn replace_in_kernel(number: c_int, target: c_int, flags: c_int) -> Result<(), Errno> {
+///
+/// # Safety
+/// As for [`replace`].
+pub(super) unsafe fn replace_in_kernel(number: c_int, target: c_int, flags: c_int) -> Result<(), Errno> {
     let [number, target, flags] = [number, target, flags].map(c_long::from);
-    // SAFETY: it takes no pointer.
+    // SAFETY: it takes no pointer, and the caller answers for the target.
     checked(unsafe { libc::syscall(libc::SYS_dup3, number, target, flags) } as c_int).map(drop)
 }

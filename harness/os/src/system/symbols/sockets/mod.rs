@@ -102,7 +102,11 @@ pub(super) fn before_new_thread() {
 extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     let answer = checked(real_socket(domain, kind, protocol));
     let simulated = in_simulation(|call| {
-        Some(call.new_number(answer).and_then(|number| call.opened(number, domain, kind).map(|()| number)))
+        // SAFETY: the kernel has just given out this number.
+        Some(
+            call.new_number(answer)
+                .and_then(|number| unsafe { call.opened(number, domain, kind) }.map(|()| number)),
+        )
     });
     simulated.unwrap_or(answer).unwrap_or_else(fail)
 }

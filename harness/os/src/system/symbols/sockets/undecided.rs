@@ -38,7 +38,8 @@ impl Call<'_> {
     pub(super) fn make_simulated(&mut self, number: c_int) -> Result<SocketId, Errno> {
         let (mut socket, numbers) = self.take_undecided(number).ok_or(Errno::BADF)?;
         numbers.iter().for_each(|number| self.sockets.descriptors.remove(*number));
-        undo_steps(&numbers, &mut socket)?;
+        // SAFETY: the model has these numbers for the socket.
+        unsafe { undo_steps(&numbers, &mut socket) }?;
         if socket.has_real_port {
             self.system.escapes(Escape::RealPort);
         }
@@ -82,13 +83,18 @@ pub(super) fn is_blocking(number: c_int) -> bool {
 }
 
 /// Gives the real port of a non-blocking socket back, by putting a new socket with the same options in its place.
-pub(super) fn undo_steps(numbers: &[c_int], socket: &mut Undecided) -> Result<(), Errno> {
+///
+/// # Safety
+/// The numbers are those of this socket.
+pub(super) unsafe fn undo_steps(numbers: &[c_int], socket: &mut Undecided) -> Result<(), Errno> {
     if socket.steps_done == 0 {
         return Ok(());
     }
     let blank = placeholder(socket.kind, libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
     set_options(blank, &socket.option_calls);
-    let replaced = numbers.iter().try_for_each(|number| replace_in_kernel(blank, *number, libc::O_CLOEXEC));
+    // SAFETY: the owner of each number keeps an open socket of the same kind.
+    let replace = |number: &c_int| unsafe { replace_in_kernel(blank, *number, libc::O_CLOEXEC) };
+    let replaced = numbers.iter().try_for_each(replace);
     // SAFETY: nothing else knows this number.
     unsafe { libc::close(blank) };
     replaced?;

@@ -73,7 +73,7 @@ impl Writes {
         *self.counts.lock()
     }
 
-    /// Counts a write, and calls the watchers.
+    /// Calls the watchers at a moment of a write. Only [`WriteMoment::During`] adds to the counts.
     pub fn note(&self, write: &Write<'_>) {
         if write.moment == WriteMoment::During {
             let mut counts = self.counts.lock();
@@ -115,7 +115,7 @@ impl Writes {
         fault == DiskFault::PowerCut || self.effective.lock().contains(&fault)
     }
 
-    /// Lets a node's disk work again.
+    /// Ends this fault on the node. Its other faults stay in force.
     pub fn end_fault(&self, node: &str, fault: DiskFault) {
         self.faults.lock().get_mut(node).map(|faults| faults.remove(&fault));
     }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::usage::usage;
 
+/// Threads cannot be pinned, nodes share an IP address, and containers cannot run this program.
 pub const IS_LINUX: bool = false;
 
 /// macOS has only this one, unless root adds aliases.
@@ -43,6 +44,7 @@ pub fn reserve_heap() {}
 /// No thread is simulated here.
 pub fn fix_arenas() {}
 
+/// The resident memory of this OS process.
 #[cfg(target_os = "macos")]
 pub fn resident_kib() -> u64 {
     let pid = std::process::id().cast_signed();
@@ -62,6 +64,7 @@ pub fn resident_kib() -> u64 {
     resident_peak_kib()
 }
 
+/// The most resident memory that this OS process has had.
 pub fn resident_peak_kib() -> u64 {
     let peak = u64::try_from(usage().ru_maxrss).unwrap_or(0);
     // Only macOS counts bytes.
@@ -77,6 +80,7 @@ pub fn wake_early() {
     }
 }
 
+/// Always fails, because macOS cannot pin a thread.
 pub fn pin_to_core(_place: usize) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -2,6 +2,7 @@
 
 use std::mem::MaybeUninit;
 
+/// What all threads of this process have used so far, without its children.
 pub fn usage() -> libc::rusage {
     let mut usage = MaybeUninit::zeroed();
     // SAFETY: all-zero is a valid rusage, and the call writes only within it; it cannot fail for this process.

@@ -23,7 +23,7 @@ pub enum Remark {
     NoPort,
     /// A listener's backlog was full.
     FullBacklog,
-    /// A connection's buffer was full.
+    /// A connection's send buffer was full.
     FullStream,
     /// A UDP socket had no room for a datagram.
     Overflow,

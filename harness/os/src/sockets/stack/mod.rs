@@ -58,7 +58,7 @@ impl SocketId {
 pub enum Output {
     /// Carry this packet to its receiver.
     Send(Packet),
-    /// Call [`Stack::handle_timeout`] at this time.
+    /// Call `Stack::handle_timeout` at this time.
     Timer(u64, SocketId),
     /// A host has dropped a datagram, because the buffer of the socket at this address is full.
     Overflow(SocketAddr),

@@ -1,10 +1,11 @@
 //! The behaviours and checkers that a run knows, by name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use regatta::server::ServerOptions;
 use regatta::{ClusterNode, Context, Pid, Runtime, Server};
 use regatta_scenario::Vocabulary;
@@ -46,7 +47,7 @@ pub type Generator = Arc<dyn Fn(u64) -> String + Send + Sync>;
 /// ```
 #[derive(Clone)]
 pub struct Behaviours {
-    pub(crate) all: BTreeMap<String, Start>,
+    pub(crate) all: LiteMap<String, Start>,
     /// Those of the behaviours that have sockets of their own.
     #[doc(hidden)]
     pub services: BTreeSet<String>,
@@ -54,18 +55,18 @@ pub struct Behaviours {
     #[doc(hidden)]
     pub programs: BTreeSet<String>,
     /// The functions that make the requests of loads.
-    pub(crate) requests: BTreeMap<String, Connect>,
-    checkers: BTreeMap<String, Checker>,
+    pub(crate) requests: LiteMap<String, Connect>,
+    checkers: LiteMap<String, Checker>,
     /// Those of the checkers that can also find a history inconclusive, draw it and export it.
     #[doc(hidden)]
-    pub linearizability: BTreeMap<String, Arc<dyn Linearizability>>,
+    pub linearizability: LiteMap<String, Arc<dyn Linearizability>>,
     #[doc(hidden)]
-    pub rules: BTreeMap<String, Rules>,
+    pub rules: LiteMap<String, Rules>,
     /// Those of the checkers that ask the service itself.
     #[doc(hidden)]
-    pub audits: BTreeMap<String, Audit>,
+    pub audits: LiteMap<String, Audit>,
     #[doc(hidden)]
-    pub generators: BTreeMap<String, Generator>,
+    pub generators: LiteMap<String, Generator>,
     pub(crate) roster: Option<GiveRoster>,
     /// The names of those that are not built in.
     added: Vocabulary,
@@ -78,15 +79,15 @@ impl Default for Behaviours {
     /// The built-in behaviours and checkers.
     fn default() -> Self {
         let mut all = Self {
-            all: BTreeMap::new(),
+            all: LiteMap::new(),
             services: BTreeSet::new(),
             programs: BTreeSet::new(),
-            requests: BTreeMap::new(),
+            requests: LiteMap::new(),
             checkers: history::built_in(),
-            linearizability: BTreeMap::new(),
+            linearizability: LiteMap::new(),
             rules: history::built_in_rules(),
-            audits: BTreeMap::new(),
-            generators: BTreeMap::new(),
+            audits: LiteMap::new(),
+            generators: LiteMap::new(),
             roster: None,
             added: Vocabulary::default(),
             is_of_suite: false,

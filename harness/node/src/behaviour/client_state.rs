@@ -1,10 +1,10 @@
 //! What one client keeps from an operation to the next.
 
 use std::any::{Any, TypeId};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 
 /// The values that a [client](super::Behaviours::add_client) keeps between its operations, at most one of each type.
@@ -34,7 +34,7 @@ use parking_lot::Mutex;
 ///     Ok(())
 /// });
 /// ```
-pub struct ClientState(Arc<Mutex<BTreeMap<TypeId, Box<dyn Any + Send>>>>);
+pub struct ClientState(Arc<Mutex<LiteMap<TypeId, Box<dyn Any + Send>>>>);
 
 impl ClientState {
     pub(super) fn new() -> Self {

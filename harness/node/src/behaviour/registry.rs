@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta::{ClusterNode, Pid};
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ struct State {
     names: BTreeMap<String, Entry>,
     /// The labels of all processes so far, those that have ended included.
     labels_of: BTreeMap<Pid, String>,
-    nodes: BTreeMap<String, ClusterNode>,
+    nodes: LiteMap<String, ClusterNode>,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
@@ -108,7 +109,7 @@ struct State {
     /// Copies of tallies in other OS processes, for loads that wait for them.
     mirrored: BTreeMap<String, Arc<Tally>>,
     /// What other OS processes reported, by the start of a node.
-    elsewhere: BTreeMap<u64, BTreeMap<String, TallyCounts>>,
+    elsewhere: LiteMap<u64, BTreeMap<String, TallyCounts>>,
 }
 
 impl Tallies {

@@ -1,11 +1,11 @@
 //! Which folder each node has. Real folders are made when they are first asked for, and removed after the run.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
 use regatta_os::files::{Crash, Files, Writes, temporary_folder};
@@ -28,12 +28,12 @@ pub struct DataFolders {
 #[derive(Debug, Default)]
 struct State {
     root: Root,
-    real: BTreeMap<String, DataFolder>,
+    real: LiteMap<String, DataFolder>,
     /// The run's seed, if disks are simulated.
     seed: Option<u64>,
     /// The longest time of most syncs of a simulated disk.
     latency: Duration,
-    simulated: BTreeMap<String, SimDisk>,
+    simulated: LiteMap<String, SimDisk>,
 }
 
 /// The folder that holds the real folders of all nodes.
@@ -116,11 +116,12 @@ impl DataFolders {
             return Ok(state.simulated.entry(node.to_owned()).or_insert_with(new).mount());
         }
 
-        if !state.real.contains_key(node) {
-            let folder = DataFolder::open(state.root.path()?.join(node))?;
-            state.real.insert(node.to_owned(), folder);
+        if let Some(folder) = state.real.get(node) {
+            return Ok(folder.clone());
         }
-        Ok(state.real[node].clone())
+        let folder = DataFolder::open(state.root.path()?.join(node))?;
+        state.real.insert(node.to_owned(), folder.clone());
+        Ok(folder)
     }
 
     /// Takes a node's disks as its crash leaves them, and says in its log what was lost. Any crash cuts the power of a simulated

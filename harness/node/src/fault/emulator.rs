@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use litemap::LiteMap;
 use regatta::net::{PathKind, Route};
 use regatta_os::NodeIndex;
 use regatta_scenario::model::{Effect, PacketKind};
@@ -120,7 +121,7 @@ type Memories = BTreeMap<(NodeIndex, NodeIndex), Memory>;
 pub(crate) struct NetworkEmulator {
     rules: Vec<(Rule, Memories)>,
     /// The nodes at the network's addresses.
-    nodes: BTreeMap<SocketAddr, NodeIndex>,
+    nodes: LiteMap<SocketAddr, NodeIndex>,
     counts: BTreeMap<Key, Counts>,
     lost: Vec<LostPacket>,
     random: Random,
@@ -128,7 +129,7 @@ pub(crate) struct NetworkEmulator {
 
 impl NetworkEmulator {
     pub(crate) const fn new(random: Random) -> Self {
-        Self { rules: Vec::new(), nodes: BTreeMap::new(), counts: BTreeMap::new(), lost: Vec::new(), random }
+        Self { rules: Vec::new(), nodes: LiteMap::new(), counts: BTreeMap::new(), lost: Vec::new(), random }
     }
 
     /// Replaces the rules. A rule that was in force before keeps its state.
@@ -141,7 +142,10 @@ impl NetworkEmulator {
         };
         self.rules = network.rules.into_iter().map(keep).collect();
         // The last entry counts: an address may have had another node before.
-        self.nodes = network.addresses.into_iter().collect();
+        self.nodes.clear();
+        for (address, node) in network.addresses {
+            self.nodes.insert(address, node);
+        }
     }
 
     /// Whether there is any rule.

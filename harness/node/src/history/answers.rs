@@ -1,8 +1,9 @@
 //! The service answers again once the faults have ended. A service that answers nothing is linearizable too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 
@@ -84,15 +85,15 @@ pub fn is_about_answers(event: &Event) -> bool {
 }
 
 /// The clients, by label, that have asked since this time and have got no answer.
-pub fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
+pub fn unanswered(events: &[Event], since_ns: u64) -> LiteMap<&str, Outcomes<'_>> {
     let mut clients = outcomes(events, since_ns);
     clients.retain(|_, of| !of.is_answered && (of.failures > 0 || of.open_ns.is_some()));
     clients
 }
 
 /// What each client of a running node has got since this time, by label. One that has never asked is missing.
-pub fn outcomes(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
-    let mut clients: BTreeMap<&str, Outcomes<'_>> = BTreeMap::new();
+pub fn outcomes(events: &[Event], since_ns: u64) -> LiteMap<&str, Outcomes<'_>> {
+    let mut clients: LiteMap<&str, Outcomes<'_>> = LiteMap::new();
     let mut gone = BTreeSet::new();
     for Event { at_ns, kind } in events {
         match kind {

@@ -1,7 +1,8 @@
 //! The checkers of every build.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use litemap::LiteMap;
 
 use super::checker::{Checker, History};
 use super::event::EventKind;
@@ -9,7 +10,7 @@ use super::rules::Rules;
 use super::{answers, delivery, downs, finished, names, order, panics};
 
 /// The checkers of every build, by name, except that of linearizability.
-pub(crate) fn built_in() -> BTreeMap<String, Checker> {
+pub(crate) fn built_in() -> LiteMap<String, Checker> {
     let all: [(&str, Checker); 5] = [
         ("order", Arc::new(order::check)),
         ("delivery", Arc::new(delivery::check)),
@@ -17,14 +18,22 @@ pub(crate) fn built_in() -> BTreeMap<String, Checker> {
         ("names", Arc::new(names::check)),
         (finished::FINISHED, Arc::new(finished::check)),
     ];
-    all.map(|(name, check)| (name.to_owned(), check)).into()
+    by_name(all)
 }
 
 /// Those that name the rule that is broken.
-pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
+pub(crate) fn built_in_rules() -> LiteMap<String, Rules> {
     let all: [(&str, Rules); 2] =
         [(panics::NO_PANIC, Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
-    all.map(|(name, check)| (name.to_owned(), check)).into()
+    by_name(all)
+}
+
+fn by_name<T>(checkers: impl IntoIterator<Item = (&'static str, T)>) -> LiteMap<String, T> {
+    let mut all = LiteMap::new();
+    for (name, checker) in checkers {
+        all.insert(name.to_owned(), checker);
+    }
+    all
 }
 
 /// The events that a built-in checker judges. It accepts every history without them.

@@ -12,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
 use regatta_text::name_text;
@@ -52,7 +53,7 @@ pub struct Logs {
 }
 
 #[derive(Default)]
-struct Kept(Mutex<BTreeMap<Arc<str>, Vec<u8>>>);
+struct Kept(Mutex<LiteMap<Arc<str>, Vec<u8>>>);
 
 impl Logs {
     /// Empty logs, with the recorder's times.

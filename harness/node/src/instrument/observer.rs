@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta::instrument::entities::{Note, What};
 use regatta::instrument::{Observer, Site, set_observer};
@@ -33,9 +34,9 @@ struct FaultPoints {
     have_ended: bool,
     /// Each point draws from a source of its own on each node, so that removing one part of a scenario changes little
     /// in the others. `None` for a point that is off in this run.
-    sources: BTreeMap<(&'static str, Option<Arc<str>>), Option<Random>>,
+    sources: LiteMap<(&'static str, Option<Arc<str>>), Option<Random>>,
     /// How often each has fired, by its name.
-    fired: BTreeMap<&'static str, u64>,
+    fired: LiteMap<&'static str, u64>,
 }
 
 impl Instruments {
@@ -129,8 +130,9 @@ impl Observer for ThreadObserver {
             return false;
         }
 
-        let source = points.sources.entry((name, current_node()));
-        let source = source.or_insert_with_key(|(_, node)| self.source(name, node.as_deref()));
+        let node = current_node();
+        let source = points.sources.entry((name, node.clone()));
+        let source = source.or_insert_with(|| self.source(name, node.as_deref()));
         let fires = source.as_mut().is_some_and(|random| random.happens(self.chance));
         if fires {
             *points.fired.entry(name).or_default() += 1;

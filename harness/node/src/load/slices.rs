@@ -1,7 +1,6 @@
 //! Loads that are measured in slices, between which others measure on the same machine.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_scenario::document::Figures;
 use regatta_scenario::model::Load;
@@ -11,7 +10,7 @@ use super::trial::Trial;
 
 /// The slices that a node has measured so far, by the load's id.
 #[derive(Debug, Default)]
-pub(crate) struct Slices(Mutex<BTreeMap<String, Vec<Trial>>>);
+pub(crate) struct Slices(Mutex<LiteMap<String, Vec<Trial>>>);
 
 impl Slices {
     /// Adds the next slice of a load. Returns the figures of all slices if it was the last one.

@@ -1,10 +1,10 @@
 //! Failure-detector quality: detection time, mistake rate and mistake duration, as defined by Chen, Toueg and
 //! Aguilera ("On the quality of service of failure detectors", IEEE Transactions on Computers 51(5), 2002).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use regatta_scenario::document::Detection;
 
 use super::views::Views;
@@ -17,7 +17,7 @@ const GRACE: Duration = Duration::from_secs(10);
 pub struct DetectionMonitor {
     found: Detection,
     /// By watching node and watched node.
-    pairs: BTreeMap<String, BTreeMap<String, Pair>>,
+    pairs: LiteMap<String, LiteMap<String, Pair>>,
     last: Duration,
     /// Since when no fault separates nodes; `None` while one does.
     together_since: Option<Duration>,
@@ -26,7 +26,7 @@ pub struct DetectionMonitor {
 impl Default for DetectionMonitor {
     fn default() -> Self {
         let together_since = Some(Duration::ZERO);
-        Self { found: Detection::default(), pairs: BTreeMap::new(), last: Duration::ZERO, together_since }
+        Self { found: Detection::default(), pairs: LiteMap::new(), last: Duration::ZERO, together_since }
     }
 }
 
@@ -96,7 +96,7 @@ impl DetectionMonitor {
     /// A node was killed at that time.
     pub fn killed(&mut self, at: Duration, node: &str) {
         self.pairs.remove(node);
-        for pair in self.pairs.values_mut().filter_map(|known| known.get_mut(node)) {
+        for pair in self.pairs.iter_mut().filter_map(|(_, known)| known.get_mut(node)) {
             if matches!(pair, Pair::Member) {
                 *pair = Pair::Killed(at);
             }
@@ -106,7 +106,7 @@ impl DetectionMonitor {
     /// The result at the end of the run. Mistakes end with it.
     pub fn end(&mut self, now: Duration) -> Detection {
         let mut found = std::mem::take(&mut self.found);
-        for pair in self.pairs.values().flat_map(BTreeMap::values) {
+        for pair in self.pairs.values().flat_map(LiteMap::values) {
             if let Pair::Mistaken(since) = pair {
                 found.mistakes_ms.push(millis(now.saturating_sub(*since)));
             }

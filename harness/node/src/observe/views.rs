@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use regatta::Pid;
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Value;
@@ -23,7 +24,7 @@ pub struct Observer {
     scenario: Arc<Scenario>,
     /// Whether a condition uses `names`.
     uses_names: bool,
-    made: BTreeMap<String, Made>,
+    made: LiteMap<String, Made>,
     nodes: Value,
     names: Value,
 }
@@ -41,7 +42,7 @@ struct Made {
 impl Observer {
     /// The variable `names` stays empty unless a condition `uses_names`.
     pub fn new(scenario: Arc<Scenario>, uses_names: bool) -> Self {
-        Self { scenario, uses_names, made: BTreeMap::new(), nodes: list([]), names: list([]) }
+        Self { scenario, uses_names, made: LiteMap::new(), nodes: list([]), names: list([]) }
     }
 
     /// The variables `nodes` and `names`. `label` gives the label of a process, and `build` the build of a node.

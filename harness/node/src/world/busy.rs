@@ -3,11 +3,11 @@
 //! This needs no help from a node's own threads, so it also finds a process that never yields.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use litemap::LiteMap;
 use regatta::Runtime;
 use regatta::actor::{ProcessInfo, ProcessStatus};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Busy {
 
 /// Samples on which node a task of tokio or a named thread is `running`, and blocks the thread for that long.
 pub(super) fn sample_tasks(running: impl Fn() -> Option<(Arc<str>, Option<String>)>) -> Vec<Busy> {
-    let mut hits = BTreeMap::<_, u32>::new();
+    let mut hits = LiteMap::<_, u32>::new();
     for _ in 0..HITS_WANTED {
         if let Some(running) = running() {
             *hits.entry(running).or_default() += 1;
@@ -71,7 +71,7 @@ pub(super) fn sample_tasks(running: impl Fn() -> Option<(Arc<str>, Option<String
 /// Samples the processes of these nodes, and blocks the thread for that long. The busiest process comes first.
 pub fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
     let begun = Instant::now();
-    let mut hits: BTreeMap<(&str, String), u32> = BTreeMap::new();
+    let mut hits: LiteMap<(&str, String), u32> = LiteMap::new();
     let mut samples = 0;
     let mut sample_for = if nodes.is_empty() { Duration::ZERO } else { SAMPLE_FOR_MAX };
     while begun.elapsed() < sample_for {

@@ -1,7 +1,10 @@
 //! The real folders of a simulation's nodes: their crashes, and what the report says about those.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
+
+use litemap::LiteMap;
+
 // Not the lock of parking_lot, which needs thread-local values: a thread may write to a file while it ends.
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -53,7 +56,7 @@ pub struct Files {
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    pub(super) nodes: BTreeMap<String, Node>,
+    pub(super) nodes: LiteMap<String, Node>,
     /// What may make files durable unseen.
     pub(super) hidden: Option<&'static str>,
     notes: BTreeSet<String>,

@@ -1,8 +1,9 @@
 //! What faults do to the writes of nodes: some wait for a write, and some let writes fail.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_types::{DiskFault, WriteMoment};
 use rustix::io::Errno;
@@ -18,7 +19,7 @@ pub struct Writes {
     files: Mutex<BTreeSet<String>>,
     counts: Mutex<WriteCounts>,
     /// The faults in force by node, each with whether it has refused a call.
-    faults: Mutex<BTreeMap<String, BTreeMap<DiskFault, bool>>>,
+    faults: Mutex<LiteMap<String, LiteMap<DiskFault, bool>>>,
     /// The faults that have refused any call of the run.
     effective: Mutex<BTreeSet<DiskFault>>,
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::os::fd::RawFd;
 
+use litemap::LiteMap;
 use rustix::io::Errno;
 
 use super::options::{Options, SocketKind};
@@ -89,9 +90,9 @@ pub(crate) enum Step {
 #[derive(Default)]
 pub struct Descriptors {
     all: BTreeMap<RawFd, Descriptor>,
-    pub undecided: BTreeMap<u64, Undecided>,
+    pub undecided: LiteMap<u64, Undecided>,
     /// The options of each simulated listener, which the sockets that it accepts get too.
-    pub(crate) inherited: BTreeMap<SocketId, Vec<OptionCall>>,
+    pub(crate) inherited: LiteMap<SocketId, Vec<OptionCall>>,
     /// The last pipes that no call has used yet.
     unused_pipes: Vec<PipeId>,
     opened: u64,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 
+use litemap::LiteMap;
 use rustix::io::Errno;
 
 use super::options::Protocol;
@@ -17,7 +18,7 @@ pub const fn address_of(node: NodeIndex) -> Ipv4Addr {
 /// The machines of all nodes.
 #[derive(Default)]
 pub struct Hosts {
-    by_name: BTreeMap<String, NodeIndex>,
+    by_name: LiteMap<String, NodeIndex>,
     /// By index. A host without power answers nothing.
     has_power: Vec<bool>,
     /// The hosts that have ever bound an address such as `127.0.0.1:7001` or `0.0.0.0:7001`, the latest last.

@@ -5,6 +5,8 @@ use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use litemap::LiteMap;
+
 use super::descriptors::PipeId;
 use super::stack::SocketId;
 use crate::threads::{Key, Threads};
@@ -71,10 +73,10 @@ pub(crate) struct Registration {
 
 #[derive(Default)]
 pub struct Pollers {
-    all: BTreeMap<PollerId, Poller>,
+    all: LiteMap<PollerId, Poller>,
     registrations: BTreeMap<SocketId, Vec<Registration>>,
     /// The pollers that the kernel tells about each pipe, with the descriptor that they have registered.
-    of_pipes: BTreeMap<PipeId, Vec<(PollerId, RawFd)>>,
+    of_pipes: LiteMap<PipeId, Vec<(PollerId, RawFd)>>,
     added: u64,
     /// The poller whose runtime is being built. It gets the `epoll` that is made meanwhile.
     pub building: Option<PollerId>,

@@ -1,7 +1,8 @@
 //! What the simulated network has done that a service sees only as an error or a delay, or does not see at all.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
+
+use litemap::LiteMap;
 
 use super::hosts::{EPHEMERAL_PORTS, Hosts};
 use super::options::Protocol;
@@ -33,7 +34,7 @@ pub enum Remark {
 
 /// The first cases of each remark: the host, and the address that was concerned.
 #[derive(Default)]
-pub struct Remarks(BTreeMap<Remark, Vec<(NodeIndex, SocketAddr)>>);
+pub struct Remarks(LiteMap<Remark, Vec<(NodeIndex, SocketAddr)>>);
 
 impl Remarks {
     pub fn add(&mut self, remark: Remark, host: NodeIndex, address: SocketAddr) {

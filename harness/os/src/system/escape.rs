@@ -1,7 +1,9 @@
 //! What a service can use that a simulation does not control.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use litemap::LiteMap;
 
 /// A way out of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +76,7 @@ type Nodes = BTreeSet<Option<Arc<str>>>;
 
 /// The ways out that a run has used.
 #[derive(Default)]
-pub struct Escapes(BTreeMap<Escape, Nodes>);
+pub struct Escapes(LiteMap<Escape, Nodes>);
 
 impl Escapes {
     /// Notes that code of this node has left the simulation.

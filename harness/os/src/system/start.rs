@@ -1,10 +1,11 @@
 //! The start of a node whose code a thread runs.
 
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::os::fd::RawFd;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
+
+use litemap::LiteMap;
 
 use super::slot::Slot;
 use super::threads::NodeThreads;
@@ -23,7 +24,7 @@ pub struct Start {
     /// Set if its threads take turns.
     pub threads: Option<NodeThreads>,
     /// The descriptors that those threads have given to `flock`, each with its inode.
-    pub(super) file_locks: Mutex<BTreeMap<RawFd, u64>>,
+    pub(super) file_locks: Mutex<LiteMap<RawFd, u64>>,
 }
 
 thread_local! {

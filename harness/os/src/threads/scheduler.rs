@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use regatta_types::random::Random;
 
 use super::preemption::{Preemption, Slice};
@@ -62,10 +63,10 @@ pub(super) struct Scheduler {
     now_ns: u64,
     random: Random,
     groups: Vec<Group>,
-    threads: BTreeMap<ThreadId, Thread>,
+    threads: LiteMap<ThreadId, Thread>,
     last_id: ThreadId,
     ready: Vec<ThreadId>,
-    waiters: BTreeMap<Key, Vec<ThreadId>>,
+    waiters: LiteMap<Key, Vec<ThreadId>>,
     /// Of the waiting and the delayed threads.
     deadlines: BTreeSet<(u64, ThreadId)>,
     /// The addresses at which the threads of ended groups have stopped.
@@ -118,14 +119,16 @@ impl ThreadId {
 impl Scheduler {
     pub(super) fn new(random: Random) -> Self {
         let simulation = Thread { group: None, state: State::Running, work: Work::default() };
+        let mut threads = LiteMap::new();
+        threads.insert(ThreadId::SIMULATION, simulation);
         Self {
             now_ns: 0,
             random,
             groups: Vec::new(),
-            threads: BTreeMap::from([(ThreadId::SIMULATION, simulation)]),
+            threads,
             last_id: ThreadId::SIMULATION,
             ready: Vec::new(),
-            waiters: BTreeMap::new(),
+            waiters: LiteMap::new(),
             deadlines: BTreeSet::new(),
             ended_waiters: BTreeMap::new(),
             settling: None,

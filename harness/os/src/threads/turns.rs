@@ -5,9 +5,12 @@
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use litemap::LiteMap;
+
 // Not those of parking_lot, whose table of waiting threads a preempted thread may have locked.
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -52,9 +55,9 @@ struct State {
     /// How many turns have begun.
     turns: u64,
     /// Also those of ended groups.
-    members: BTreeMap<ThreadId, Member>,
+    members: LiteMap<ThreadId, Member>,
     /// The node of each group.
-    nodes: BTreeMap<GroupId, Arc<str>>,
+    nodes: LiteMap<GroupId, Arc<str>>,
     ended: BTreeSet<GroupId>,
     /// Gates are used again. Otherwise a thread that has just opened one might be the last to hold it, and would free it beside
     /// the thread that has the turn.
@@ -99,8 +102,8 @@ impl Threads {
             scheduler: Scheduler::new(random),
             turn: None,
             turns: 0,
-            members: BTreeMap::new(),
-            nodes: BTreeMap::new(),
+            members: LiteMap::new(),
+            nodes: LiteMap::new(),
             ended: BTreeSet::new(),
             spare_gates: Vec::new(),
             await_exit: None,

@@ -1,12 +1,12 @@
 //! Makes one request after the other, whatever its client is.
 
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
 use regatta_scenario::document::Hindrances;
@@ -33,7 +33,7 @@ pub(crate) struct Requester {
 
 /// The next number of each load that a node sends, by its id. Numbers go on from slice to slice.
 #[derive(Debug, Default)]
-pub(crate) struct RequestNumbers(Mutex<BTreeMap<String, Arc<AtomicU64>>>);
+pub(crate) struct RequestNumbers(Mutex<LiteMap<String, Arc<AtomicU64>>>);
 
 impl Requester {
     /// Sets up the client. `setup` is that of the node.

@@ -6,6 +6,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::NodeIndex;
 use regatta_os::platform;
@@ -42,7 +43,7 @@ pub(super) struct Switch {
 struct State {
     /// When the run started.
     started: Instant,
-    ports: BTreeMap<NodeIndex, Port>,
+    ports: LiteMap<NodeIndex, Port>,
     emulator: NetworkEmulator,
     capture: Option<Capture>,
     /// Frames with their receivers, by the time at which they are due and then in their order.
@@ -58,7 +59,7 @@ impl Switch {
     pub(super) fn start(seed: u64) -> io::Result<Arc<Self>> {
         let state = State {
             started: Instant::now(),
-            ports: BTreeMap::new(),
+            ports: LiteMap::new(),
             emulator: NetworkEmulator::new(Random::apart(seed, "switch")),
             capture: None,
             delayed: BTreeMap::new(),
@@ -148,7 +149,7 @@ impl Switch {
     }
 
     /// Returns the ports, and the time until the next frame is due; `None` if the run is over.
-    fn deliver_what_is_due(&self) -> Option<(BTreeMap<NodeIndex, Port>, Option<Duration>)> {
+    fn deliver_what_is_due(&self) -> Option<(LiteMap<NodeIndex, Port>, Option<Duration>)> {
         let mut state = self.state.lock();
         let now = state.started.elapsed();
         while let Some(first) = state.delayed.first_entry().filter(|first| first.key().0 <= now) {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
@@ -88,7 +89,7 @@ struct State {
     view: Arc<NodeView>,
     counts: BTreeMap<Key, Counts>,
     registry: RegistryEntries,
-    replies: BTreeMap<u64, oneshot::Sender<NodeReply>>,
+    replies: LiteMap<u64, oneshot::Sender<NodeReply>>,
     last_number: u64,
     log: Vec<u8>,
     paused: bool,

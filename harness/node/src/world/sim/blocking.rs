@@ -7,8 +7,10 @@
 //! lasting worker repeats too. A task that waits in another way, or computes for seconds, goes on beside the simulation.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use litemap::LiteMap;
+
 // Not those of parking_lot: the gate is used from within its waits.
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -54,7 +56,7 @@ pub(super) struct BlockingPool {
 #[derive(Default)]
 struct Gate {
     issued: Ticket,
-    threads: BTreeMap<Ticket, Thread>,
+    threads: LiteMap<Ticket, Thread>,
     is_open: bool,
 }
 
@@ -214,7 +216,8 @@ impl BlockingPool {
             return false;
         }
         let mut is_any = false;
-        for thread in self.gate().threads.values_mut().filter(|thread| thread.state == State::Parked(address))
+        for (_, thread) in
+            self.gate().threads.iter_mut().filter(|(_, thread)| thread.state == State::Parked(address))
         {
             thread.state = State::Due;
             is_any = true;
@@ -296,7 +299,7 @@ impl BlockingPool {
         let mut gate = self.gate();
         while gate.threads.values().any(holds) && !has_work() {
             if begun.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
-                for thread in gate.threads.values_mut() {
+                for (_, thread) in &mut gate.threads {
                     thread.is_lasting |= thread.has_waited || matches!(thread.state, State::Parked(_));
                 }
             }

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 
 use futures_util::task::{ArcWake, waker_ref};
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_scenario::random::Random;
 
@@ -56,7 +57,7 @@ pub(super) struct Executor {
 }
 
 struct State {
-    owners: BTreeMap<OwnerId, Owner>,
+    owners: LiteMap<OwnerId, Owner>,
     /// An id is never used again, because a node may be ended twice, and another may start in between.
     last_owner: OwnerId,
     next_task: u64,
@@ -123,7 +124,8 @@ pub(super) struct Turn(Vec<Arc<Task>>);
 impl Executor {
     /// Without tasks. `random` chooses the order of each turn.
     pub(super) fn new(random: Random) -> Self {
-        let owners = BTreeMap::from([(OwnerId::HARNESS, Owner::default())]);
+        let mut owners = LiteMap::new();
+        owners.insert(OwnerId::HARNESS, Owner::default());
         Self {
             state: Mutex::new(State { owners, last_owner: OwnerId::HARNESS, next_task: 0, random }),
             ready: Arc::default(),

@@ -1,11 +1,12 @@
 //! The machines of a simulation: which of them runs next, and when their timers are due.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::system::start::Start;
 use regatta_scenario::random::Random;
@@ -32,10 +33,10 @@ pub(super) struct Machines {
 
 struct State {
     /// Each with its deadline.
-    all: BTreeMap<MachineId, (Arc<Machine>, Option<u64>)>,
+    all: LiteMap<MachineId, (Arc<Machine>, Option<u64>)>,
     deadlines: BTreeSet<(u64, MachineId)>,
     /// Those that had tasks after their last step. Any code may wake those, as through a value that the nodes share.
-    with_tasks: BTreeMap<MachineId, Arc<Machine>>,
+    with_tasks: LiteMap<MachineId, Arc<Machine>>,
     started: usize,
     /// The nodes that had a task which never waited.
     throttled: BTreeSet<Arc<str>>,
@@ -46,9 +47,9 @@ impl Machines {
     /// `random` chooses the order of those that are woken together.
     pub(super) fn new(random: Random) -> Self {
         let state = State {
-            all: BTreeMap::new(),
+            all: LiteMap::new(),
             deadlines: BTreeSet::new(),
-            with_tasks: BTreeMap::new(),
+            with_tasks: LiteMap::new(),
             started: 0,
             throttled: BTreeSet::new(),
             random,
@@ -101,7 +102,7 @@ impl Machines {
         self.new_builder.lock().take();
         self.state.lock().with_tasks.clear();
         let all = std::mem::take(&mut self.state.lock().all);
-        all.into_values().for_each(|(machine, _)| machine.end());
+        all.into_iter().for_each(|(_, (machine, _))| machine.end());
     }
 
     /// When the first timer is due.

@@ -2,11 +2,11 @@
 //!
 //! Checkers and cost measurements use the real clocks and the real randomness.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use parking_lot::{Mutex, MutexGuard};
 use regatta::Clock;
 use regatta_os::sockets::{Output, Sockets, losses};
@@ -38,7 +38,7 @@ pub(super) struct SimSystem {
     spent_ns: AtomicU64,
     readings: AtomicU64,
     /// Those of the nodes, by name.
-    clocks: Mutex<BTreeMap<Arc<str>, Weak<NodeClock>>>,
+    clocks: Mutex<LiteMap<Arc<str>, Weak<NodeClock>>>,
     random: Mutex<Random>,
     sockets: Mutex<Sockets>,
     /// Whether the sockets were used since their output was last taken.

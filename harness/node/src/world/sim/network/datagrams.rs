@@ -1,12 +1,13 @@
 //! The sockets of the virtual network, and what becomes of each datagram.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::task::Waker;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use litemap::LiteMap;
 use regatta::net::{EcnCodepoint, Received, Route, StreamEvent, Transmit};
 use regatta_os::NodeIndex;
 use regatta_os::sockets::address_of;
@@ -46,11 +47,11 @@ pub(crate) struct Network {
     pub(crate) capture: Option<Capture>,
     /// Over every datagram: time, sender, receiver, size, content and fate.
     pub(crate) digest: Digest,
-    pub(super) sockets: BTreeMap<SocketId, SocketState>,
-    pub(super) by_address: BTreeMap<SocketAddr, SocketId>,
+    pub(super) sockets: LiteMap<SocketId, SocketState>,
+    pub(super) by_address: LiteMap<SocketAddr, SocketId>,
     next_socket: SocketId,
     /// The last port of each host.
-    ports: BTreeMap<NodeIndex, u16>,
+    ports: LiteMap<NodeIndex, u16>,
     pub(super) tcp: StreamTable,
 }
 
@@ -79,10 +80,10 @@ impl Network {
             emulator,
             capture,
             digest: Digest::default(),
-            sockets: BTreeMap::new(),
-            by_address: BTreeMap::new(),
+            sockets: LiteMap::new(),
+            by_address: LiteMap::new(),
             next_socket: 0,
-            ports: BTreeMap::new(),
+            ports: LiteMap::new(),
             tcp: StreamTable::default(),
         }
     }

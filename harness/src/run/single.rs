@@ -250,7 +250,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
                 artifacts.disks = files.crashed_disks();
             }
-            if !system::HAS_SOCKETS && !recorder.select(has_missed_sockets).is_empty() {
+            if !system::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
                 report.findings.clear();
                 report.add(Outcome::Unsupported, "world", world::NO_SOCKETS.to_owned());
             }
@@ -296,7 +296,7 @@ fn mix_results(context: &RunContext, report: &RunReport) {
     }
 
     let is_panic = |event: &Event| matches!(event.kind, EventKind::TaskPanicked { .. });
-    recorder.select(is_panic).iter().for_each(|event| recorder.mix_text(&format!("{event:?}")));
+    recorder.select(&is_panic).iter().for_each(|event| recorder.mix_text(&format!("{event:?}")));
 
     recorder.mix_value(&context.shared.instruments.observed.lock().situations);
 }

@@ -157,7 +157,7 @@ impl Recorder {
     }
 
     /// The recorded events that `is_wanted` selects, in the order in which they were added.
-    pub fn select(&self, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
+    pub fn select(&self, is_wanted: &dyn Fn(&Event) -> bool) -> Vec<Event> {
         self.kept.lock().events.iter().filter(|event| is_wanted(event)).cloned().collect()
     }
 

@@ -2,10 +2,11 @@
 
 mod changes;
 mod detection;
+pub mod entries;
 mod received;
 mod views;
 
 pub use changes::record_changes;
 pub use detection::DetectionMonitor;
 pub use received::Received;
-pub use views::{Observer, Views, view_text};
+pub use views::{Observer, Views, changed_views, long_calls, view_text};

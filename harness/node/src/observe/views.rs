@@ -13,10 +13,33 @@ use regatta_scenario::condition::Value;
 use regatta_scenario::condition::value::{list, map, number, record, text, texts};
 use regatta_scenario::model::{Build, Node, View};
 
-use crate::world::{NodeView, ProcessView};
+use crate::world::{LongCall, NodeHandle, NodeView, ProcessView};
 
 /// The views of the running nodes, by name.
 pub type Views = BTreeMap<String, Arc<NodeView>>;
+
+/// The views of these nodes, unless the same nodes ran `before` and none has a new view. That is so in most observations.
+/// `after_each` is called for each node, because the views of a large cluster take long.
+pub fn changed_views(nodes: Vec<NodeHandle>, before: &Views, after_each: &mut dyn FnMut()) -> Option<Views> {
+    let running = nodes.into_iter().filter(|node| !node.control.is_gone());
+    let now: Vec<_> =
+        running.map(|node| (node.name, node.control.view())).inspect(|_| after_each()).collect();
+
+    let mut pairs = before.iter().zip(&now);
+    if before.len() == now.len()
+        && pairs.all(|((node, view), now)| *node == now.0 && Arc::ptr_eq(view, &now.1))
+    {
+        return None;
+    }
+    let mut views = Views::new();
+    views.extend(now);
+    Some(views)
+}
+
+/// The calls for whose replies processes have long waited, each with the caller's node.
+pub fn long_calls(views: &Views) -> Vec<(&String, &LongCall)> {
+    views.iter().flat_map(|(node, view)| view.counted.calls.iter().map(move |call| (node, call))).collect()
+}
 
 /// Makes the variables `nodes` and `names`.
 #[derive(Debug)]

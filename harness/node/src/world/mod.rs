@@ -14,6 +14,7 @@ mod inproc;
 mod namespace;
 mod process;
 mod pulse;
+mod running;
 mod sim;
 mod tasks;
 mod udp;
@@ -35,6 +36,7 @@ pub use process::{
     ProcessBackend, Programs, TEMPORARY, ToContainer, VERSION, Version, run_node_if_asked,
 };
 pub use pulse::Pulse;
+pub use running::Running;
 pub use sim::{Sim, SimBackend, SimClock};
 pub use tasks::Task;
 pub use udp::CAPTURE_BYTES;

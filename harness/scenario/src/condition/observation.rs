@@ -17,11 +17,23 @@ impl Observation {
     /// An observation with these variables. The others are empty, so that a condition over `loads` has a value in a run
     /// without loads.
     pub fn of(variables: impl IntoIterator<Item = (&'static str, Value)>) -> Self {
+        let mut observation = Self::empty();
+        for (name, value) in variables {
+            observation.set(name, value);
+        }
+        observation
+    }
+
+    // These two are not generic, so they are optimised even where the caller is not.
+    fn empty() -> Self {
         let empty = |is_list| if is_list { list([]) } else { map(std::iter::empty()) };
-        let mut all: BTreeMap<_, _> =
-            variables::all().map(|(name, is_list)| (name, empty(is_list))).collect();
-        all.extend(variables);
-        Self { variables: all }
+        let mut observation = Self { variables: BTreeMap::new() };
+        variables::all().for_each(|(name, is_list)| observation.set(name, empty(is_list)));
+        observation
+    }
+
+    fn set(&mut self, name: &'static str, value: Value) {
+        self.variables.insert(name, value);
     }
 
     /// An observation of the variables that a JSON object has.

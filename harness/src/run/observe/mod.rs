@@ -1,6 +1,5 @@
 //! Observes the cluster during a run: the variables of conditions, snapshots, waits, and the frames of a live view.
 
-mod entries;
 pub(crate) mod live;
 mod monitor;
 pub(super) mod snapshot;

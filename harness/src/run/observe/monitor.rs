@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_node::history::EventKind;
-use regatta_node::observe::{DetectionMonitor, Observer, Received, Views, record_changes, view_text};
-use regatta_node::world::{NodeView, conditions};
+use regatta_node::observe::{
+    DetectionMonitor, Observer, Received, Views, changed_views, entries, record_changes, view_text,
+};
+use regatta_node::world::conditions;
 use regatta_os::allocation::uncounted;
 use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::value::{map, record};
@@ -21,7 +23,6 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::entries;
 use super::live::LastFrame;
 use super::snapshot;
 use super::waits::{Waits, ask_labels};
@@ -171,8 +172,8 @@ impl Monitor {
     /// Takes an observation, and records what has changed since the last one.
     fn look(&self, state: &mut State) -> Arc<Observation> {
         let Session { cluster, shared, faults, kills, .. } = &*self.session;
-        let views: Vec<_> = cluster.views().inspect(|_| state.frame.refresh(&self.session)).collect();
-        let changed = (!is_same(&state.views, &views)).then(|| Views::from_iter(views));
+        let changed =
+            changed_views(cluster.nodes(), &state.views, &mut || state.frame.refresh(&self.session));
         let views = changed.as_ref().unwrap_or(&state.views);
 
         let apart = faults.separate_nodes() || !cluster.paused().is_empty();
@@ -217,6 +218,9 @@ impl Monitor {
         let points = &self.session.points;
         let now = points.now();
         for (index, expectation) in self.scenario().expectations.iter().enumerate() {
+            if expectation.rule.condition().is_none() {
+                continue;
+            }
             let closed = expectation.until.as_ref().and_then(|id| points.when(id)).is_some();
             let window = Window { since: self.since(expectation), closed };
             let verdict = &mut state.verdicts[index];
@@ -400,10 +404,4 @@ fn load_value(figures: &Figures) -> ConditionValue {
         (name.as_str(), value)
     });
     map(fields)
-}
-
-/// Whether the same nodes run, and none has a new view. That is so in most observations.
-fn is_same(before: &Views, now: &[(String, Arc<NodeView>)]) -> bool {
-    let mut pairs = before.iter().zip(now);
-    before.len() == now.len() && pairs.all(|((node, view), now)| *node == now.0 && Arc::ptr_eq(view, &now.1))
 }

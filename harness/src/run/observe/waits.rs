@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta::Pid;
 use regatta::attach::{Waiter, deadlocks};
-use regatta_node::observe::Views;
+use regatta_node::observe::{Views, long_calls};
 use regatta_node::world::{LongCall, NodeCommand};
 use regatta_scenario::document::ProcessWait;
 use regatta_scenario::model::Build;
@@ -37,10 +37,11 @@ struct Wait {
 impl Waits {
     /// Notes the calls that processes wait for now.
     pub(super) fn look(&mut self, now: Duration, views: &Views) {
-        let calls =
-            views.iter().flat_map(|(node, view)| view.counted.calls.iter().map(move |call| (node, call)));
-        let calls: Vec<_> = calls.collect();
-        let cycles = if calls.is_empty() { Vec::new() } else { in_cycles(&calls) };
+        let calls = long_calls(views);
+        if calls.is_empty() {
+            return;
+        }
+        let cycles = in_cycles(&calls);
         for ((node, call), is_deadlock) in calls.into_iter().zip(cycles) {
             if let Some(known) = self.0.iter_mut().find(|wait| wait.call == *call) {
                 known.seen = now;

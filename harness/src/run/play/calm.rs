@@ -86,7 +86,7 @@ impl ScenarioRunner {
         if !session.scenario.expectations.iter().any(|it| is_wanted(&it.rule)) {
             return;
         }
-        while !unanswered(&session.shared.recorder.select(is_about_answers), since_ns).is_empty() {
+        while !unanswered(&session.shared.recorder.select(&is_about_answers), since_ns).is_empty() {
             sleep(LOOK_FOR_ANSWERS_EVERY).await;
         }
     }
@@ -108,7 +108,7 @@ impl ScenarioRunner {
             sleep(pause).await;
             pause = (pause + LOOK_EVERY).min(LOOK_FOR_ANSWERS_EVERY);
 
-            let events = session.shared.recorder.select(is_about_answers);
+            let events = session.shared.recorder.select(&is_about_answers);
             let outcomes = outcomes(&events, since_ns);
             let is_served = |client: &&Process| {
                 let count = client.args.as_ref().and_then(|args| args["count"].as_u64());

@@ -96,7 +96,7 @@ impl ScenarioRunner {
 
     fn is_work_finished(&self) -> bool {
         let is_work = |kind: &EventKind| matches!(kind, EventKind::Recorded { kind, .. } if kind == BEGUN || kind == DONE);
-        let events = self.session.shared.recorder.select(|event| is_work(&event.kind));
+        let events = self.session.shared.recorder.select(&|event| is_work(&event.kind));
         check_finished(&History { events, ..History::default() }).is_ok()
     }
 }

@@ -166,7 +166,7 @@ impl ScenarioRunner {
         }
         report.is_partly_judged = !scenario.expectations.iter().all(|it| is_judged(&self.session, it));
         report.detection = self.monitor.detection(until);
-        report.timeline = timeline(scenario, &self.session.shared.recorder.select(timeline::is_shown));
+        report.timeline = timeline(scenario, &self.session.shared.recorder.select(&timeline::is_shown));
         let mut results = results.lock();
         report.findings = std::mem::take(&mut results.findings);
         report.notes = std::mem::take(&mut results.notes);

@@ -30,6 +30,8 @@ struct Faults {
     all: BTreeMap<Key, FaultRecord>,
     active: BTreeSet<Key>,
     by_id: BTreeMap<String, Vec<Key>>,
+    /// How many of the active faults keep nodes apart.
+    separating: usize,
 }
 
 impl Faults {
@@ -103,9 +105,12 @@ impl FaultLog {
 
     /// Adds a fault that starts now.
     pub(crate) fn start(&self, fault: Fault, origin: FaultOrigin, now: Duration) -> Key {
-        let Faults { all, active, by_id } = &mut *self.faults.lock();
+        let Faults { all, active, by_id, separating } = &mut *self.faults.lock();
         let key = all.keys().last().map_or(OWN + 1, |last| last + 1);
         active.insert(key);
+        if fault.kind.keeps_apart() {
+            *separating += 1;
+        }
         if let Some(id) = &fault.id {
             by_id.entry(id.clone()).or_default().push(key);
         }
@@ -122,15 +127,18 @@ impl FaultLog {
 
     /// Ends a fault. Returns it unless it has ended before.
     pub(crate) fn end(&self, key: Key, now: Duration) -> Option<FaultRecord> {
-        let Faults { all, active, .. } = &mut *self.faults.lock();
+        let Faults { all, active, separating, .. } = &mut *self.faults.lock();
         let record = all.get_mut(&active.take(&key)?)?;
         record.ended = Some(now);
+        if record.fault.kind.keeps_apart() {
+            *separating -= 1;
+        }
         Some(record.clone())
     }
 
     /// Whether an active fault can make nodes regard others as down.
     pub(crate) fn separate_nodes(&self) -> bool {
-        self.faults.lock().active().any(|record| record.fault.kind.keeps_apart())
+        self.faults.lock().separating > 0
     }
 
     /// The variable `faults`: each of these ids, with what its faults have done.

@@ -224,7 +224,7 @@ pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
     }
     let is_error =
         |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == SERVICE_FAILED);
-    let Event { at_ns, kind } = session.shared.recorder.select(is_error).into_iter().next()?;
+    let Event { at_ns, kind } = session.shared.recorder.select(&is_error).into_iter().next()?;
     let EventKind::Recorded { node, value, .. } = kind else { return None };
 
     let seconds = at_ns as f64 / 1e9;
@@ -236,7 +236,7 @@ pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
             && matches!(&event.kind, EventKind::TaskPanicked { node: Some(on), .. } if *on == node)
     };
     if let Some(Event { kind: EventKind::TaskPanicked { place, message, .. }, .. }) =
-        session.shared.recorder.select(is_panic).pop()
+        session.shared.recorder.select(&is_panic).pop()
     {
         values += &format!("\nbefore that, a task had panicked in {place}: {message}");
     }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use regatta::Identity;
-use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, NodeLaunch};
+use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, NodeLaunch, Running};
 use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
 use regatta_scenario::model::{Build, Connect};
 
-use super::nodes::{Cluster, Running, index_of, no_identity, wrong_state};
+use super::nodes::{Cluster, index_of, no_identity, wrong_state};
 
 /// A node that runs and has yet to dial.
 struct Started<'a> {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta_node::fault::emulator::{Counts, LostPacket};
 use regatta_node::fault::network::{Key, OWN, Rule};
-use regatta_node::world::{Capture, NodeCommand, NodeError, NodeHandle};
+use regatta_node::world::{Capture, NodeCommand, NodeError, NodeHandle, Running};
 
-use super::nodes::{Cluster, Refused, Running, index_of};
+use super::nodes::{Cluster, Refused, index_of};
 
 /// How long a node may take to hand over its last datagrams for a report.
 const CAPTURED_WITHIN: Duration = Duration::from_secs(60);

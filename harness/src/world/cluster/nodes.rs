@@ -12,7 +12,7 @@ use regatta_node::fault::emulator::Counts;
 use regatta_node::fault::network::{Key, Network, own_rules};
 use regatta_node::world::{
     Alarm, Backend, Busy, Capture, Cause, Hook, NodeCommand, NodeError, NodeHandle, NodeView, RunContext,
-    RunUsage, StartError, Task, busy,
+    RunUsage, Running, StartError, Task, busy,
 };
 use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
@@ -56,12 +56,6 @@ pub(super) struct State {
     pub(super) past_counts: BTreeMap<Key, Counts>,
     pub(super) past_captured: Vec<Capture>,
     pub(super) past_refused: Refused,
-}
-
-#[derive(Clone)]
-pub(super) struct Running {
-    pub(super) handle: NodeHandle,
-    pub(super) paused: bool,
 }
 
 impl Cluster {
@@ -113,7 +107,7 @@ impl Cluster {
 
     /// All running nodes, sorted by name.
     pub(crate) fn nodes(&self) -> Vec<NodeHandle> {
-        self.state.lock().running.values().map(|node| node.handle.clone()).collect()
+        Running::handles(&self.state.lock().running)
     }
 
     /// Whether a node runs.
@@ -193,8 +187,7 @@ impl Cluster {
 
     /// The paused nodes.
     pub(crate) fn paused(&self) -> Vec<String> {
-        let state = self.state.lock();
-        state.running.iter().filter(|(_, node)| node.paused).map(|(name, _)| name.clone()).collect()
+        Running::paused(&self.state.lock().running)
     }
 
     /// A node that runs and is not paused.

@@ -155,8 +155,12 @@ impl Agent {
         last.insert((changes, view)).1.clone()
     }
 
-    /// Carries out a command.
-    pub(crate) async fn perform(self: Arc<Self>, command: NodeCommand) -> NodeReply {
+    /// Carries out a command. The future is very large, and without the box each backend would compile a copy.
+    pub(crate) fn perform(self: Arc<Self>, command: NodeCommand) -> Boxed<NodeReply> {
+        Box::pin(self.dispatch(command))
+    }
+
+    async fn dispatch(self: Arc<Self>, command: NodeCommand) -> NodeReply {
         let runtime = self.node.runtime();
         match command {
             NodeCommand::Start { process } => reply(self.start(process).await?),

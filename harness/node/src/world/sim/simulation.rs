@@ -27,6 +27,7 @@ use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
 use crate::world::backend::Alarm;
+use crate::world::backend::Boxed;
 use crate::world::pulse::Pulse;
 
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
@@ -122,6 +123,19 @@ impl Sim {
         pulse: &Pulse,
         adopt: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<Option<T>> {
+        let (done, mut result) = oneshot::channel();
+        let root = async move { drop(done.send(root.await)) };
+        self.run_boxed(Box::pin(root), pulse, Box::new(adopt))?;
+        Ok(result.try_recv().ok())
+    }
+
+    /// It is not generic, because the loop would then be compiled in the caller's crate, without optimisation.
+    fn run_boxed(
+        self: &Arc<Self>,
+        root: Boxed<()>,
+        pulse: &Pulse,
+        adopt: Box<dyn Fn() + Send + Sync>,
+    ) -> io::Result<()> {
         let _crypto = SeededCrypto::new(self.seed);
         let _system = system::enter(self.system.clone());
         let spawners = Spawners::new()?;
@@ -158,22 +172,22 @@ impl Sim {
         // Dropped before the runtime, which waits for its threads.
         let _gate = OpenAtEnd(&self.system);
 
-        let (done, result) = oneshot::channel();
+        let (done, end) = oneshot::channel();
         let root = Box::pin(async move {
-            let _unwanted = done.send(root.await);
+            root.await;
+            let _unwanted = done.send(());
         });
         self.executor.spawn(OwnerId::HARNESS, Kind::Harness, root);
 
-        let mut driver =
-            Driver { result, turn: Turn::default(), metrics: tokio.metrics(), tick_ns: 0, pulse };
-        let result = loop {
+        let mut driver = Driver { end, turn: Turn::default(), metrics: tokio.metrics(), tick_ns: 0, pulse };
+        loop {
             // To tokio, the whole simulation is one task, and it would throttle one that never yields.
             match tokio.block_on(unconstrained(self.drive(&mut driver))) {
-                Pause::End(result) => break result,
+                Pause::End => break,
                 // One `block_on` cannot run within another.
                 Pause::Machines => self.machines.step_woken(driver.tick_ns, || self.after_task()),
             }
-        };
+        }
 
         let _inside = tokio.enter();
         self.settle_threads();
@@ -182,11 +196,11 @@ impl Sim {
         spawners.set_outside(None);
         // It keeps the whole run alive.
         self.threads.get().map(|threads| threads.adopt.lock().take());
-        Ok(result)
+        Ok(())
     }
 
-    /// Runs tasks and lets time pass, until a machine has work, there is a result, or the simulation is halted.
-    async fn drive<T>(&self, driver: &mut Driver<'_, T>) -> Pause<T> {
+    /// Runs tasks and lets time pass, until a machine has work, the root task has ended, or the simulation is halted.
+    async fn drive(&self, driver: &mut Driver<'_>) -> Pause {
         // Up to 1.54, tokio forgets a task that has yielded if `block_on` returns before its next round.
         let mut may_have_yielded = false;
         while !self.executor.is_halted() {
@@ -195,8 +209,8 @@ impl Sim {
                 self.system.advance_to(self.now_ns() + TURN_NS);
                 may_have_yielded = true;
             }
-            if let Ok(result) = driver.result.try_recv() {
-                return Pause::End(Some(result));
+            if driver.end.try_recv().is_ok() {
+                return Pause::End;
             }
 
             // Tasks that processes have given to tokio run now, at the same moment. So does a busy worker that has yielded
@@ -232,7 +246,7 @@ impl Sim {
                 return Pause::Machines;
             }
         }
-        Pause::End(None)
+        Pause::End
     }
 
     /// Calls the alarm if this is its tick. Returns its tick if that is still to come.
@@ -260,7 +274,7 @@ impl Sim {
         }
     }
 
-    fn begin_tick<T>(&self, driver: &mut Driver<'_, T>) {
+    fn begin_tick(&self, driver: &mut Driver<'_>) {
         let tick_ns = self.system.tick_ns();
         if std::mem::replace(&mut driver.tick_ns, tick_ns) != tick_ns {
             driver.pulse.beat();
@@ -361,8 +375,9 @@ impl Sim {
 }
 
 /// What the loop of a simulation keeps while machines run.
-struct Driver<'a, T> {
-    result: oneshot::Receiver<T>,
+struct Driver<'a> {
+    /// Tells that the root task has ended.
+    end: oneshot::Receiver<()>,
     turn: Turn,
     metrics: RuntimeMetrics,
     /// The time of tokio, which passes only while the loop waits.
@@ -371,9 +386,9 @@ struct Driver<'a, T> {
 }
 
 /// Why [`Sim::drive`] has returned.
-enum Pause<T> {
-    /// `None` if the simulation was halted.
-    End(Option<T>),
+enum Pause {
+    /// The root task has ended, or the simulation was halted.
+    End,
     Machines,
 }
 

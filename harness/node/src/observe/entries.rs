@@ -3,7 +3,7 @@
 //! The cluster is observed after each step. If each observation held all steps, a run would take quadratic time.
 
 /// Whether `source` may read a variable. A field of the same name, as in `n.names`, does not count.
-pub(super) fn is_read(source: &str, variable: &str) -> bool {
+pub fn is_read(source: &str, variable: &str) -> bool {
     source.match_indices(variable).any(|(at, _)| {
         let follows = source[..at].ends_with(|char| char == '.' || is_word(char));
         !follows && !source[at + variable.len()..].starts_with(is_word)
@@ -11,7 +11,7 @@ pub(super) fn is_read(source: &str, variable: &str) -> bool {
 }
 
 /// The keys that `source` reads of `variable`, as in `steps.up` or `steps['is-up']`. `None` if it may read any.
-pub(super) fn keys<'a>(source: &'a str, variable: &str) -> Option<Vec<&'a str>> {
+pub fn keys<'a>(source: &'a str, variable: &str) -> Option<Vec<&'a str>> {
     let mut keys = Vec::new();
     for (at, _) in source.match_indices(variable) {
         let rest = &source[at + variable.len()..];

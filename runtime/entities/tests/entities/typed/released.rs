@@ -1,6 +1,6 @@
-//! The stores of format 3 in `tests/released`, which the template of da456825 wrote until its node was killed.
+//! The stores of format 3 in `tests/released`, which the template of a release wrote until its node was killed.
 //!
-//! The types here have the stored fields and names of that template. Today's template is free to change.
+//! The types here have the stored fields and names of those templates. Today's template is free to change.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use regatta::ClusterNode;
 use regatta::net::{Received, Socket, Transmit};
-use regatta_entities::store::{Json, SharedStore, Sql, Store};
+use regatta_entities::store::{Json, SharedStore, Sql, Store, StoreId};
 use regatta_entities::typed::{Client, Context, Durable, Handle, Never, Service, Stop, View, handlers};
 use regatta_entities::{Projection, Start, Tables};
 use serde::{Deserialize, Serialize};
@@ -22,28 +22,47 @@ use crate::entities::world::{LONG, identity, run};
 
 #[test]
 fn the_sqlite_file_of_a_release_with_a_roster_opens_whole() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let copy = folder.path().join("shop.db");
-    fs::copy(fixture("shop.db"), &copy).expect("it is copied");
-
-    run(opens_whole(&copy.display().to_string()));
+    sqlite_opens_whole(&WITH_ROSTER);
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_postgres_tables_of_a_release_with_a_roster_open_whole() {
-    let server = Server::start();
-    server.restore(&fixture("shop.sql"));
+    postgres_opens_whole(&WITH_ROSTER);
+}
 
-    run(opens_whole(&server.url()));
+#[test]
+fn the_sqlite_file_of_a_release_with_fingerprints_opens_whole() {
+    sqlite_opens_whole(&WITH_FINGERPRINTS);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_postgres_tables_of_a_release_with_fingerprints_open_whole() {
+    postgres_opens_whole(&WITH_FINGERPRINTS);
+}
+
+fn sqlite_opens_whole(release: &Release) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let copy = folder.path().join("shop.db");
+    fs::copy(release.fixture("shop.db"), &copy).expect("it is copied");
+
+    run(opens_whole(&copy.display().to_string(), release.sqlite_id, release.written_at));
+}
+
+fn postgres_opens_whole(release: &Release) {
+    let server = Server::start();
+    server.restore(&release.fixture("shop.sql"));
+
+    run(opens_whole(&server.url(), release.postgres_id, release.written_at));
 }
 
 /// Each customer has deposited 10 coins, and has paid 3 for one of 50 pieces of tea.
-async fn opens_whole(place: &str) {
+async fn opens_whole(place: &str, store_id: StoreId, written_at: Duration) {
     let store = SharedStore::connect(place).expect("a store");
     assert!(lists_the_writer(&store).await);
 
-    let node = ClusterNode::builder("n0", soon_after(WRITTEN_AT), &identity()).roster(store.clone());
+    let node = ClusterNode::builder("n0", soon_after(written_at), &identity()).roster(store.clone());
     let node = node.start(Unplugged).expect("the node starts");
     let service = Service::new().entity::<Cart>().entity::<Stock>().entity::<Wallet>().projection::<List>();
     let service = service.settings(|all| all.shards(SHARDS).start_timeout(LONG));
@@ -52,6 +71,8 @@ async fn opens_whole(place: &str) {
     assert_eq!(client.call(Stock::at("tea"), Show).await.expect("it replies"), 38);
     // The writer held every shard, so the answer has had to wait for its removal.
     assert!(!lists_the_writer(&store).await);
+    // With another id, running nodes of the release would refuse the store as a replaced one.
+    assert_eq!(store.open("stock", SHARDS).await.expect("it opens").id, store_id);
 
     for number in 1..=CUSTOMERS {
         let customer = format!("c{number}");
@@ -117,8 +138,19 @@ async fn lists_the_writer(store: &SharedStore) -> bool {
     rows.iter().any(|row| String::from_utf8_lossy(&row.value).contains(WRITER))
 }
 
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/da456825").join(name)
+/// The two stores that a release wrote.
+struct Release {
+    commit: &'static str,
+    /// Since 1970.
+    written_at: Duration,
+    sqlite_id: StoreId,
+    postgres_id: StoreId,
+}
+
+impl Release {
+    fn fixture(&self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(self.commit).join(name)
+    }
 }
 
 /// A socket that loses everything. The node dials the writer's port on loopback, which another program may have now.
@@ -319,5 +351,16 @@ impl Projection for List {
 const CUSTOMERS: usize = 12;
 const SHARDS: u32 = 64;
 const WRITER: &str = "shop-write";
-/// Since 1970.
-const WRITTEN_AT: Duration = Duration::from_secs(1_798_624_930);
+const WITH_ROSTER: Release = Release {
+    commit: "da456825",
+    written_at: Duration::from_secs(1_798_624_930),
+    sqlite_id: StoreId(6_948_524_388_297_018_236),
+    postgres_id: StoreId(14_766_033_938_355_033_887),
+};
+/// The writer's row in the roster has the fingerprints of its secret, which the node of the test does not share.
+const WITH_FINGERPRINTS: Release = Release {
+    commit: "0440d572",
+    written_at: Duration::from_secs(1_798_786_435),
+    sqlite_id: StoreId(228_408_165_534_871_852),
+    postgres_id: StoreId(7_523_533_239_651_634_673),
+};

@@ -1,4 +1,4 @@
-"""the examples, and the service and suite of `regatta new`, compile; the suite of examples/own-cluster checks and runs its scenarios"""
+"""the examples, and the services and suites of `regatta new` and `regatta init`, compile; the suite of examples/own-cluster checks and runs its scenarios"""
 
 import shutil
 
@@ -6,8 +6,14 @@ import scenarios
 from trees import Result, working_tree
 
 SUITE = "examples/own-cluster"
-# The only program of a release that uses entities.
 SERVICE = "harness/cli/template"
+MINIMAL_SERVICE = "harness/cli/template-minimal"
+INIT = "harness/cli/template-init"
+# Modules in place of the crates that a template uses, and that the working tree does not build.
+STAND_INS = {
+    f"{SERVICE}/src/main.rs": "mod mimalloc { pub use std::alloc::System as MiMalloc; }",
+    f"{INIT}/tests/scenarios.rs": "mod my_service { pub async fn run() {} }",
+}
 
 
 def check(release, quick):
@@ -18,7 +24,8 @@ def check(release, quick):
     crate = folder / SUITE
     library = crate / "libown_cluster.rlib"
     suite = crate / "suite"
-    result = Result(f"{len(programs)} programs, and {SUITE}")
+    templates = [template for template in (SERVICE, MINIMAL_SERVICE, INIT) if (release.tree / template).is_dir()]
+    result = Result(", ".join([f"{len(programs)} programs", *templates, f"and {SUITE}"]))
 
     def compiles(file, *options):
         """Compiles a file as it is. If that fails, makes the edits that docs/UPGRADE.md asks for, and tries again."""
@@ -32,15 +39,21 @@ def check(release, quick):
     for program in programs:
         compiles(program, "--emit=metadata", f"--out-dir={folder}")
 
-    if (release.tree / SERVICE).is_dir():
-        shutil.copytree(release.tree / SERVICE, folder / SERVICE)
-        result.summary = f"{len(programs)} programs, {SERVICE}, and {SUITE}"
-        shop = folder / "libshop.rmeta"
-        as_library = [f"{SERVICE}/src/lib.rs", "--crate-name=shop", "--crate-type=lib", f"--emit=metadata={shop}"]
-        if compiles(*as_library):
+    for template in templates:
+        shutil.copytree(release.tree / template, folder / template)
+    for file, module in STAND_INS.items():
+        if (folder / file).exists():
+            (folder / file).write_text(f"{(folder / file).read_text()}\n{module}\n")
+
+    for template in templates:
+        shop = folder / template / "libshop.rmeta"
+        as_library = [f"{template}/src/lib.rs", "--crate-name=shop", "--crate-type=lib", f"--emit=metadata={shop}"]
+        if template == INIT:
+            compiles(f"{INIT}/tests/scenarios.rs", "--emit=metadata", f"--out-dir={folder}")
+        elif compiles(*as_library):
             for file in ["src/main.rs", "tests/scenarios.rs", "tests/scenarios/main.rs"]:
-                if (folder / SERVICE / file).exists():
-                    compiles(f"{SERVICE}/{file}", f"--extern=shop={shop}", "--emit=metadata", f"--out-dir={folder}")
+                if (folder / template / file).exists():
+                    compiles(f"{template}/{file}", f"--extern=shop={shop}", "--emit=metadata", f"--out-dir={folder}")
 
     has_library = compiles(f"{SUITE}/src/lib.rs", "--crate-name=own_cluster", "--crate-type=lib", "-o", library)
     if has_library and compiles(f"{SUITE}/tests/scenarios.rs", f"--extern=own_cluster={library}", "-o", suite):

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::folder::Folder;
 
-const RELEASES: [&str; 5] = ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7", "da456825"];
+const RELEASES: [&str; 6] = ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572"];
 /// The machines that the fixtures are from.
 const MACHINES: [&str; 2] = ["8309fa16342d4ef6", "387a4fd2ca13f3c4"];
 
@@ -153,7 +153,7 @@ fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
 
 #[test]
 fn every_field_that_c8fd2e4f_and_later_releases_stored_keeps_its_place_and_value() {
-    for project in ["c8fd2e4f", "a345edf7", "da456825"].map(project) {
+    for project in ["c8fd2e4f", "a345edf7", "da456825", "0440d572"].map(project) {
         for (stored, now) in documents(&project) {
             assert_keeps_every_field(&stored, &now);
         }
@@ -278,8 +278,8 @@ fn a_stored_scenario_that_check_refuses_is_replayed_with_a_warning() {
 fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
     let project = project("d55e2d3");
     ends(&project, "bench --stored before", 0, "Latency, µs");
-    let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825"].map(self::project);
-    let [second, third, fourth, fifth] =
+    let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572"].map(self::project);
+    let [second, third, fourth, fifth, sixth] =
         projects.each_ref().map(|project| project.path().join("results/runs/before").display().to_string());
     let pairs = [
         ("before", &*second),
@@ -291,6 +291,8 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&fourth, "before"),
         (&fourth, &fifth),
         (&fifth, "before"),
+        (&fifth, &sixth),
+        (&sixth, "before"),
     ];
     for (baseline, run) in pairs {
         let report = ends(

@@ -9,11 +9,13 @@
 // | `manifest` | adds lines to `Cargo.toml` |
 // | `split` | turns `main.rs` into a library and a small program |
 // | `changes` | writes all files or none |
+// | `versions` | finds out which locked dependencies will move |
 
 mod changes;
 mod manifest;
 mod package;
 mod split;
+mod versions;
 
 use std::fs;
 use std::io;
@@ -22,11 +24,12 @@ use std::path::Path;
 use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_perf::suite::Choice;
-use regatta_text::{exit, name_text, plural};
+use regatta_text::{exit, indented, name_text, plural};
 
 use self::changes::Change;
 use self::manifest::Manifest;
 use self::package::Package;
+use self::versions::{DRY_RUN, Locked};
 use crate::source::{SourceArgs, toml_string};
 
 /// Add a test suite and a first scenario to the crate in this folder.
@@ -63,12 +66,15 @@ impl InitArgs {
                 return exit::USAGE;
             }
         };
+
+        // Cargo lists the locked versions only while the manifest still matches them.
+        let locked = if package.uses_harness() { None } else { Locked::read(&package.workspace) };
         if let Err(error) = changes::apply(package.folder(), &plan.changes) {
             writeln!(terminal.err, "error: {error}");
             return exit::BAD_FILE;
         }
 
-        plan.report(&package, terminal);
+        plan.report(&package, locked.as_ref(), terminal);
         exit::PASS
     }
 
@@ -162,7 +168,7 @@ impl Plan {
         Ok(())
     }
 
-    fn report(&self, package: &Package, terminal: &mut Terminal<'_>) {
+    fn report(&self, package: &Package, locked: Option<&Locked<'_>>, terminal: &mut Terminal<'_>) {
         if self.changes.is_empty() {
             return writeln!(terminal.out, "`{}` has a suite already. Nothing was changed.", package.name);
         }
@@ -171,6 +177,16 @@ impl Plan {
         }
         for warning in &self.warnings {
             writeln!(terminal.err, "warning: {warning}");
+        }
+        match locked.map(Locked::forecast) {
+            Some(Ok(forecast)) => writeln!(terminal.out, "\n{forecast}"),
+            Some(Err(why)) => writeln!(
+                terminal.err,
+                "warning: Cargo cannot resolve the dependencies with the harness: {}\n\
+                 Once that is fixed, `cargo {DRY_RUN}` lists the versions that a build will change.",
+                indented(&why)
+            ),
+            None => {}
         }
 
         // `explore` looks for `scenarios` in the current folder.

@@ -13,6 +13,9 @@ use crate::source::toml_string;
 pub(super) struct Package {
     pub(super) name: String,
     pub(super) edition: String,
+    /// The root of its workspace, where the lock file is.
+    #[serde(skip)]
+    pub(super) workspace: PathBuf,
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
     targets: Vec<Target>,
@@ -22,6 +25,7 @@ pub(super) struct Package {
 #[derive(Debug, Deserialize)]
 struct Workspace {
     packages: Vec<Package>,
+    workspace_root: PathBuf,
 }
 
 #[derive(Debug, Deserialize)]
@@ -58,7 +62,7 @@ impl Package {
             let why = String::from_utf8_lossy(&output.stderr);
             return Err(format!("Cargo does not accept this project: {}", indented(why.trim())));
         }
-        let Workspace { packages } = serde_json::from_slice(&output.stdout)
+        let Workspace { packages, workspace_root } = serde_json::from_slice(&output.stdout)
             .map_err(|error| format!("cannot read `cargo metadata`: {error}"))?;
 
         let folders: Vec<String> = packages
@@ -66,9 +70,14 @@ impl Package {
             .map(|package| name_text(package.folder().strip_prefix(&here).unwrap_or(package.folder())))
             .collect();
         let around = packages.into_iter().filter(|package| here.starts_with(package.folder()));
-        around.max_by_key(|package| package.folder().components().count()).ok_or_else(|| {
-            format!("this is a workspace; change to the folder of the member to test: {}", folders.join(", "))
-        })
+        let package =
+            around.max_by_key(|package| package.folder().components().count()).ok_or_else(|| {
+                format!(
+                    "this is a workspace; change to the folder of the member to test: {}",
+                    folders.join(", ")
+                )
+            })?;
+        Ok(Self { workspace: workspace_root, ..package })
     }
 
     pub(super) fn folder(&self) -> &Path {

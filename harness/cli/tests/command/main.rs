@@ -17,6 +17,7 @@ mod files;
 mod folder;
 mod forget;
 mod init;
+mod init_versions;
 mod linear;
 mod manual;
 mod missing;

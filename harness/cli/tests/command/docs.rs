@@ -87,6 +87,16 @@ fn the_paths_that_the_pages_for_contributors_name_exist() {
 }
 
 #[test]
+fn the_guides_to_a_first_finding_build_the_suite_only_in_the_profile_of_explore() {
+    for page in ["TOKIO", "THREADS", "POWER-CUTS"] {
+        for line in read(&format!("docs/{page}.md")).lines() {
+            let builds = line.starts_with("$ cargo test") || line.starts_with("$ regatta run");
+            assert!(!builds || line.contains("--profile explore"), "{page}: {line}");
+        }
+    }
+}
+
+#[test]
 fn the_code_in_the_guides_is_that_of_their_examples() {
     quotes_its_example("README.md", ".");
     quotes_its_example("docs/EXPLORE.md", "examples/own-cluster");

@@ -27,6 +27,8 @@ fn the_crate_has_its_name_and_depends_on_the_source_of_the_command() {
     let (code, output) = new(folder.path(), &["tea-room"]);
     assert_eq!(code, Some(0), "{output}");
     assert!(output.contains("    cd tea-room\n    ./local "), "{output}");
+    let (before, _) = output.split_once("regatta explore").expect("it leads to a search");
+    assert!(!before.contains("cargo test"), "the suite is built only once before a finding: {output}");
 
     let made = folder.path().join("tea-room");
     assert!(Path::new(&dependency(&made, "path")).join("src/builder.rs").is_file());

@@ -246,7 +246,9 @@ fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_th
     has(regatta(explore), &["level 1, assertions true, overflows true", "with regatta --profile explore"]);
     has(regatta("replay"), &["`explore` profile", "the same run"]);
     has(regatta("shrink --out small.toml"), &["`explore` profile"]);
-    assert!(!project.path("repo/service/target/debug").exists(), "one build serves all three");
+    let again = regatta("--profile explore run outside/f.toml --world sim --seed 8");
+    assert!(again.contains("1 failed") && again.contains("`explore` profile"), "{again}");
+    assert!(!project.path("repo/service/target/debug").exists(), "one build serves all four");
 
     has(regatta(&format!("{explore} --profile dev")), &["level 0"]);
     project.write("repo/service/Cargo.toml", &format!("{MANIFEST}[profile.explore]\ninherits = 'release'"));

@@ -56,8 +56,8 @@ pub fn revealed(mut error: clap::Error) -> clap::Error {
         }
 
         error.insert(kind, ContextValue::String(shown));
-        // The tips of clap quote the argument as it was typed.
-        error.remove(ContextKind::Suggested);
+        // The tips of clap quote the argument as it was typed. `Error::remove` would need clap 4.5.32.
+        error.insert(ContextKind::Suggested, ContextValue::None);
         if let Some(hint) = hint {
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
         }

@@ -70,11 +70,18 @@ fn a_path_that_is_not_there_and_a_wrong_flag_are_usage_errors() {
     assert_eq!(check(&["--help"]).status.code(), Some(0));
 }
 
+/// The pages that describe scenario files.
+const REFERENCE: [&str; 6] =
+    ["SCENARIOS.md", "STEPS.md", "FAULTS.md", "EXPECTATIONS.md", "LOADS.md", "SERVICE-CODE.md"];
+
+fn page(name: &str) -> String {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    std::fs::read_to_string(docs.join(name)).expect("the reference is there")
+}
+
 #[test]
 fn the_reference_names_every_key_word_behaviour_and_field() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let page = |name| std::fs::read_to_string(docs.join(name)).expect("the reference is there");
-    let text = page("SCENARIOS.md") + &page("CONDITIONS.md") + &page("PROGRAMS.md");
+    let text = REFERENCE.map(page).concat() + &page("CONDITIONS.md") + &page("PROGRAMS.md");
     let variables = ["nodes", "names", "received", "steps", "downs", "faults", "loads"];
     let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));
     let mut words: BTreeSet<String> = fields.chain(scenario::behaviours()).map(str::to_owned).collect();
@@ -84,7 +91,7 @@ fn the_reference_names_every_key_word_behaviour_and_field() {
     let named: BTreeSet<&str> =
         code.flat_map(|code| code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '-')).collect();
     let missing: Vec<_> = words.iter().filter(|word| !named.contains(word.as_str())).collect();
-    assert!(missing.is_empty(), "docs/SCENARIOS.md does not name {missing:?}");
+    assert!(missing.is_empty(), "none of {REFERENCE:?} in docs names {missing:?}");
 }
 
 /// The keys of all tables in a schema, and the words that they take.
@@ -103,8 +110,7 @@ fn keys_and_words(schema: &serde_json::Value, found: &mut BTreeSet<String>) {
 
 #[test]
 fn the_examples_of_the_reference_are_right() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/SCENARIOS.md");
-    let text = std::fs::read_to_string(path).expect("the reference is there");
+    let text = REFERENCE.map(page).concat();
     let examples: Vec<&str> =
         text.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() > 3);

@@ -1,5 +1,5 @@
 //! Earlier names of what a suite takes from this crate, hidden and deprecated, so that suites written against a
-//! release keep compiling. `docs/UPGRADE.md` lists what Rust cannot alias.
+//! release keep compiling. `docs/UPGRADE-OLD.md` lists what Rust cannot alias.
 //!
 //! Each module here is re-exported by the one that had its names.
 

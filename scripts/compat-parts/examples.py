@@ -28,7 +28,7 @@ def check(release, quick):
     result = Result(", ".join([f"{len(programs)} programs", *templates, f"and {SUITE}"]))
 
     def compiles(file, *options):
-        """Compiles a file as it is. If that fails, makes the edits that docs/UPGRADE.md asks for, and tries again."""
+        """Compiles a file as it is. If that fails, makes the edits that docs/UPGRADE-OLD.md asks for, and tries again."""
         found = errors(release, folder / file, options, crate)
         if found and (edits := edit(folder / file, release.settings.get("example-edits", []))):
             result.edits.append(f"{file}: {', '.join(edits)}")

@@ -27,7 +27,7 @@ class Result:
 
     summary: str
     broken: list = field(default_factory=list)
-    # Findings for which docs/UPGRADE.md gives the edit.
+    # Findings for which docs/UPGRADE-OLD.md gives the edit.
     edits: list = field(default_factory=list)
 
 
@@ -153,9 +153,9 @@ class Release:
 
     @functools.cached_property
     def upgrade_rows(self):
-        """The names in code style in the two columns of each row of the release's tables in docs/UPGRADE.md."""
+        """The names in code style in the two columns of each row of the release's tables in docs/UPGRADE-OLD.md."""
         heading = self.settings.get("upgrade-section")
-        sections = (ROOT / "docs/UPGRADE.md").read_text().split("\n## ")
+        sections = (ROOT / "docs/UPGRADE-OLD.md").read_text().split("\n## ")
         section = next((text for text in sections if text.startswith(f"{heading}\n")), "")
         rows = re.findall(r"^\|([^|]*)\|([^|]*)\|", section, re.MULTILINE)
         return [[re.findall(r"`([\w:.]+)[^`]*`", column) for column in row] for row in rows]

@@ -1,4 +1,4 @@
-//! Earlier names of the variants of types that the crate `regatta` re-exports. `docs/UPGRADE.md` lists their
+//! Earlier names of the variants of types that the crate `regatta` re-exports. `docs/UPGRADE-OLD.md` lists their
 //! successors.
 
 #![expect(non_upper_case_globals, non_snake_case, reason = "each stands for a variant")]

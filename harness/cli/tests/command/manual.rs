@@ -77,12 +77,14 @@ fn the_examples_of_values_are_read() {
 fn the_commands_of_the_readme_run() {
     let folder = Folder::new();
     folder.write("examples/leader.toml", include_str!("../../../../examples/leader.toml"));
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
+    std::os::unix::fs::symlink(scenarios, folder.path().join("scenarios")).expect("a link");
 
     let lines = README.lines().filter_map(|line| line.strip_prefix("$ regatta ")?.split('#').next());
     let codes: Vec<_> = lines.map(|line| folder.regatta(line.split_whitespace()).code).collect();
 
-    // A failure, and its replay.
-    assert_eq!(codes, [1, 1].map(Some));
+    // Scenarios that pass, a failure, and its replay.
+    assert_eq!(codes, [0, 1, 1].map(Some));
 }
 
 #[test]

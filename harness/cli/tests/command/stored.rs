@@ -291,8 +291,7 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&fourth, "before"),
         (&fourth, &fifth),
         (&fifth, "before"),
-        (&fifth, &sixth),
-        (&sixth, "before"),
+        (&sixth, &sixth),
     ];
     for (baseline, run) in pairs {
         let report = ends(
@@ -303,6 +302,7 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         );
         assert!(!report.contains("load/latency (not in"), "{report}");
     }
+    ends(&project, &format!("bench --stored {sixth} --baseline {fifth}"), 64, "another kind of machine");
 }
 
 #[test]

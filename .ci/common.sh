@@ -6,10 +6,9 @@ cd "$(dirname "$0")"
 until [ -d .ci ]; do cd ..; done
 root=$PWD
 
-# Nothing is built twice here, and the caches would more than double the size of `target`.
+# For the crates outside of the workspace, whose own profile has this already. Set nothing here that changes that profile: CI
+# would then test a build that no user gets.
 export CARGO_INCREMENTAL=0
-# A panic names its line without debug information, which costs time in each build and link.
-export CARGO_PROFILE_DEV_DEBUG=false
 
 # Runs Cargo with the packages and features of scripts/test. With any others, it would compile much of the workspace again.
 workspace() {

@@ -26,6 +26,7 @@ mod namespaces;
 mod new;
 mod node;
 mod process;
+mod profiles;
 mod project;
 mod prompt;
 mod results;

@@ -41,7 +41,7 @@ impl Target {
             cargo.args(["--profile", profile]);
         }
         if profile == Some(EXPLORE_PROFILE) {
-            cargo.args(self.explore_profile().iter().flat_map(|setting| ["--config", setting]));
+            cargo.args(self.explore_profile(stop)?.iter().flat_map(|setting| ["--config", setting]));
             self.add_preemption(&mut cargo, stop)?;
         }
         // Only these packages get the debug information, so that their dependencies need no second build.

@@ -3,15 +3,18 @@
 //! It is the profile of tests, optimised, so debug assertions and overflow checks still find bugs.
 
 use std::fs;
-use std::path::Path;
+use std::process::Stdio;
 
-use super::Target;
+use toml::{Table, Value};
+
+use super::{Stop, Target, build, child};
+use crate::error::Error;
 
 /// The name of that profile. A project's own profile of this name is used as it is.
 pub const EXPLORE_PROFILE: &str = "explore";
 
-/// For all crates, except build scripts and procedural macros. A first finding comes sooner with level 1 than with level 2, whose
-/// longer build only pays after about eight minutes of searching.
+/// For all crates, except build scripts, procedural macros and those in [`levels`]. A first finding comes sooner with level 1 than
+/// with level 2, whose longer build only pays in a long search.
 const SETTINGS: [&str; 7] = [
     "inherits='test'",
     "opt-level=1",
@@ -24,22 +27,94 @@ const SETTINGS: [&str; 7] = [
 /// For the crates of the workspace. They are edited, so they must build again quickly, and backtraces must have their lines.
 const OF_MEMBERS: [&str; 2] = ["incremental=true", "debug='line-tables-only'"];
 
+/// These only plan and report, so they stay unoptimised.
+const COLD: [&str; 4] = ["libtest-mimic", "regatta-console", "regatta-harness", "rustyline"];
+/// Has the simulator. Before 0.1.6, that was a part of `regatta-harness`.
+const NODE: &str = "regatta-node";
+
 impl Target {
     /// The values of Cargo's `--config` that define the profile, unless the workspace does.
-    pub(super) fn explore_profile(&self) -> Vec<String> {
-        if defines_it(&self.workspace.join("Cargo.toml")) {
-            return Vec::new();
+    ///
+    /// # Errors
+    /// Cargo cannot be started, or was interrupted.
+    pub(super) fn explore_profile(&self, stop: &Stop) -> Result<Vec<String>, Error> {
+        // Cargo has read this file already, and reports what is wrong with it.
+        let manifest = fs::read_to_string(self.workspace.join("Cargo.toml")).unwrap_or_default();
+        let manifest: Table = manifest.parse().unwrap_or_default();
+        if profile(&manifest, EXPLORE_PROFILE).is_some() {
+            return Ok(Vec::new());
         }
 
         let of_member = |member| OF_MEMBERS.map(|setting| format!("package.{member}.{setting}"));
-        let settings = SETTINGS.map(str::to_owned).into_iter().chain(self.members.iter().flat_map(of_member));
-        settings.map(|setting| format!("profile.{EXPLORE_PROFILE}.{setting}")).collect()
+        let mut settings = Vec::from(SETTINGS.map(str::to_owned));
+        settings.extend(self.members.iter().flat_map(of_member));
+        if self.depends_on(NODE, stop)? {
+            settings.extend(levels(&self.members, &manifest));
+        }
+        Ok(settings.iter().map(|setting| format!("profile.{EXPLORE_PROFILE}.{setting}")).collect())
+    }
+
+    /// The lock file cannot tell, because it lacks the harness before the first build.
+    fn depends_on(&self, package: &str, stop: &Stop) -> Result<bool, Error> {
+        let mut tree = build::cargo(&self.package);
+        tree.args(["tree", "--quiet", "--depth=0", "--invert", package]).stderr(Stdio::piped());
+        Ok(child::output(&mut tree, stop)?.status.success())
     }
 }
 
-fn defines_it(manifest: &Path) -> bool {
-    // Cargo has read this file already, and reports what is wrong with it.
-    let manifest = fs::read_to_string(manifest).ok().and_then(|text| text.parse::<toml::Table>().ok());
-    manifest
-        .is_some_and(|manifest| manifest.get("profile").and_then(|all| all.get(EXPLORE_PROFILE)).is_some())
+/// The packages that have another level than the profile, unless the manifest gives them one.
+///
+/// At level 1, a crate calls the generic code that its dependencies have compiled, even if those are unoptimised. At level 2 it
+/// compiles its own copies. So the crates above the cold ones get level 2.
+fn levels(members: &[String], manifest: &Table) -> Vec<String> {
+    let level_in =
+        |name, package: &str| profile(manifest, name)?.get("package")?.get(package)?.get("opt-level");
+    let is_set = |package| {
+        let is_dependency = !members.iter().any(|member| member == package);
+        ["dev", "test"]
+            .iter()
+            .any(|name| level_in(name, package).is_some() || is_dependency && level_in(name, "*").is_some())
+    };
+
+    let above = members.iter().map(String::as_str).chain([NODE]).filter(|package| !COLD.contains(package));
+    let all = COLD.map(|package| (package, 0)).into_iter().chain(above.map(|package| (package, 2)));
+    all.filter(|(package, _)| !is_set(*package))
+        .map(|(package, level)| format!("package.{package}.opt-level={level}"))
+        .collect()
+}
+
+fn profile<'a>(manifest: &'a Table, name: &str) -> Option<&'a Value> {
+    manifest.get("profile")?.get(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn levels_with(manifest: &str) -> String {
+        levels(&["shop".to_owned()], &manifest.parse().expect("it is TOML")).join(" ")
+    }
+
+    #[test]
+    fn the_crates_above_an_unoptimised_one_compile_their_own_generic_code() {
+        let levels = levels_with("");
+        for setting in ["regatta-harness.opt-level=0", "regatta-node.opt-level=2", "shop.opt-level=2"] {
+            assert!(levels.contains(setting), "{levels}");
+        }
+    }
+
+    #[test]
+    fn a_level_in_the_manifest_stays() {
+        assert!(!levels_with("profile.test.package.shop.opt-level = 3").contains("shop"));
+        assert_eq!(levels_with("profile.dev.package.'*'.opt-level = 3"), "package.shop.opt-level=2");
+    }
+
+    #[test]
+    fn the_installed_command_and_the_bug_hunt_have_the_same_cold_crates() {
+        let workspace = include_str!("../../../../Cargo.toml");
+        for package in COLD {
+            assert!(workspace.contains(&format!("\n{package}.opt-level = 0\n")), "{package}");
+        }
+        assert!(include_str!("../../../../examples/libraries/hunt").contains(&format!("{COLD:?}")));
+    }
 }

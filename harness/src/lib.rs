@@ -1,8 +1,8 @@
 //! Tests of whole clusters: a scenario file starts nodes, breaks them, and says what must hold.
 //!
-//! The same file runs with all nodes in one process (`inproc`), with one OS process per node (`process`), and
-//! simulated in virtual time (`sim`), where a seed repeats a run exactly. This crate puts your own code into
-//! those runs, and makes a test of each file.
+//! The same file runs with all nodes in one process (`inproc`), with one OS process per node (`process`), in
+//! namespaces or containers (`namespace`, `docker`), and simulated in virtual time (`sim`), where a seed repeats a run
+//! exactly. This crate puts your own code into those runs, and makes a test of each file.
 //!
 //! # A suite
 //!

@@ -50,7 +50,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// The subject of one of the [`built_in`] checkers.
+    /// The subject of one of the `built_in` checkers.
     pub fn of(checker: &str) -> Option<Self> {
         match checker {
             "order" | "delivery" => Some(Self::Messages),

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::error::NodeError;
 use crate::fault::network::Network;
 
-/// What a node is asked to do. The node's [agent](super::agent) carries it out and replies `null` unless said
+/// What a node is asked to do. The node's agent carries it out and replies `null` unless said
 /// otherwise.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant explains its fields")]

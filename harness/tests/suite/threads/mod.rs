@@ -163,9 +163,13 @@ pub(crate) fn the_report_of_a_node_that_stops_answering_says_where_its_threads_w
     assert!(listing.contains("n  the thread `auditor` waits for a lock"), "{output}");
     // With line tables, a function may have its file instead of its module.
     let lines: Vec<&str> = listing.lines().collect();
+    let mut frames = lines.iter().filter(|line| line.contains("|     in "));
+    assert!(frames.all(|frame| frame.contains("services")), "only the service's frames are shown: {output}");
+
+    // Two threads wait for their second lock, and later requests for their first. Only line numbers tell the requests apart.
+    let places = if listing.contains("services.rs:") { 3 } else { 2 };
     let innermost = lines.windows(2).filter(|pair| pair[0].contains("waits for a lock")).map(|pair| pair[1]);
-    let at_locks = innermost.filter(|frame| frame.contains("lock_both") && frame.contains("services"));
-    assert_eq!(at_locks.count(), 2, "{output}");
+    assert_eq!(innermost.filter(|frame| frame.contains("lock_both")).count(), places, "{output}");
 
     let restart = "{ restart = { node = 'n' } }, { sleep = '20s' },";
     let output = asked("static lock", restart).suite("regatta run", 1);

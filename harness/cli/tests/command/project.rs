@@ -243,11 +243,14 @@ fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_th
     let has =
         |output: String, parts: &[&str]| assert!(parts.iter().all(|it| output.contains(it)), "{output}");
 
-    has(regatta(explore), &["level 1, assertions true, overflows true", "with regatta --profile explore"]);
+    let explored = regatta(explore);
+    has(explored.clone(), &["level 1, assertions true, overflows true", "with regatta --profile explore"]);
     has(regatta("replay"), &["`explore` profile", "the same run"]);
     has(regatta("shrink --out small.toml"), &["`explore` profile"]);
-    let again = regatta("--profile explore run outside/f.toml --world sim --seed 8");
-    assert!(again.contains("1 failed") && again.contains("`explore` profile"), "{again}");
+    let again = explored.lines().find_map(|line| line.trim().strip_prefix("again with  regatta "));
+    // A real suite would have printed the profile too.
+    let again = format!("--profile explore {}", again.expect("the finding has a command"));
+    has(regatta(&again), &["1 failed", "`explore` profile"]);
     assert!(!project.path("repo/service/target/debug").exists(), "one build serves all four");
 
     has(regatta(&format!("{explore} --profile dev")), &["level 0"]);

@@ -291,7 +291,8 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&fourth, "before"),
         (&fourth, &fifth),
         (&fifth, "before"),
-        (&sixth, &sixth),
+        (&fifth, &sixth),
+        (&sixth, "before"),
     ];
     for (baseline, run) in pairs {
         let report = ends(
@@ -302,7 +303,13 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         );
         assert!(!report.contains("load/latency (not in"), "{report}");
     }
-    ends(&project, &format!("bench --stored {sixth} --baseline {fifth}"), 64, "another kind of machine");
+
+    let manifest = fs::read_to_string(format!("{fifth}/manifest.json")).expect("readable");
+    project.write(
+        "results/runs/foreign/manifest.json",
+        manifest.replace(&Machine::this().id, "0123456789abcdef"),
+    );
+    ends(&project, &format!("bench --stored {sixth} --baseline foreign"), 64, "another kind of machine");
 }
 
 #[test]

@@ -11,7 +11,7 @@ trait follow its parameters, as in `<_,_>`.
 import json
 import re
 
-from trees import CannotCheck, Result, working_tree
+from trees import SETTINGS, CannotCheck, Result, working_tree
 
 # The program does not say which types its generic items are used with. These errors mean no more than that.
 UNDECIDED_TYPE = {"E0282", "E0283", "E0284", "E0790"}
@@ -93,6 +93,8 @@ def record(release):
     lines = [f"# The public names of {release.commit}, written by `scripts/compat --record`. See ../names.py."]
     described = set()
     for name, crate in crates.items():
+        if name in SETTINGS["internal"]:
+            continue
         items = api.below(name, crate["index"][str(crate["root"])], name)
         for path, owner, item in sorted(items, key=lambda found: (found[0].count("::"), found[0])):
             if release.covers(path):

@@ -27,7 +27,8 @@ def check(release, _quick):
             continue
         # The crate regatta re-exports types of regatta_proto.
         owners = (crate, "regatta") if crate == "regatta_proto" else (crate,)
-        known = {short(name) for name in recorded if name.split("::")[0] in owners}
+        is_internal = crate in SETTINGS["internal"]
+        known = {short(name) for name in recorded if is_internal or name.split("::")[0] in owners}
 
         for lint, message in findings(baseline, current[crate], release.folder / f"semver-{crate}.log"):
             name = short(subject(message))
@@ -35,7 +36,7 @@ def check(release, _quick):
             if lint.endswith("adds_private_field"):
                 name = owner
 
-            is_covered = "covers" not in release.settings or name in known or owner in known
+            is_covered = not (is_internal or "covers" in release.settings) or name in known or owner in known
             if not is_covered or is_harmless(release, lint, message, name, known):
                 continue
             if name in release.upgrade_names:

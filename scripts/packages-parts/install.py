@@ -1,4 +1,4 @@
-"""Does what a new user does, outside the clone: installs the commands, writes a service, and tests it with a new lock file."""
+"""Does what a new user does, outside the clone: installs the commands, runs scenarios, and tests a new service with a new lock file."""
 
 import os
 import shutil
@@ -52,6 +52,12 @@ class User:
         self.run(folder, folder, *install, *options, "regatta-cli")
         self.run(folder, folder, *install, *options, "regatta-ctl")
         self.run(folder, folder, "regatta-ctl", "ca", "init", "london")
+
+        # Outside a project, the installed command runs the nodes itself.
+        shutil.copytree(ROOT / "scenarios/smoke", folder / "smoke")
+        self.run(folder, folder, "regatta", "run", "smoke", "--world", "sim", "--twice")
+        self.run(folder, folder, "regatta", "run", "smoke", "--world", "process", "--time-factor", "4")
+
         self.run(folder, folder, "regatta", "new", "shop")
         self.run(folder, folder / "shop", "cargo", "test")
 

@@ -40,6 +40,13 @@ impl Counts {
         self.duplicated += other.duplicated;
         self.corrupted += other.corrupted;
     }
+
+    /// Adds the counts of another place, for each fault.
+    pub fn add_all(all: &mut BTreeMap<Key, Self>, other: BTreeMap<Key, Self>) {
+        for (key, counts) in other {
+            all.entry(key).or_default().add(&counts);
+        }
+    }
 }
 
 /// A packet that the file's `[network]` has dropped or damaged. One that met a full queue is not among these.

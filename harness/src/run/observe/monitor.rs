@@ -64,6 +64,8 @@ pub(crate) enum Unmet {
 struct State {
     observer: Observer,
     received: Received,
+    /// `None` before the first observation.
+    read: Option<EntriesRead>,
     views: Views,
     detection: DetectionMonitor,
     waits: Waits,
@@ -73,6 +75,14 @@ struct State {
     verdicts: Vec<Verdict>,
     /// Which of the scenario's snapshots were taken.
     taken: Vec<bool>,
+}
+
+/// The entries of the variables `steps` and `faults` that the expectations and the current step read.
+struct EntriesRead {
+    /// How many steps had started. The entries change only with the step.
+    started: usize,
+    steps: Vec<usize>,
+    faults: Vec<String>,
 }
 
 impl Monitor {
@@ -86,6 +96,7 @@ impl Monitor {
         let state = State {
             observer: Observer::new(scenario.clone(), variables.contains("names")),
             received: Received::default(),
+            read: None,
             views: Views::new(),
             detection: DetectionMonitor::default(),
             waits: Waits::default(),
@@ -197,15 +208,19 @@ impl Monitor {
             return self.latest();
         }
 
+        let started = self.session.results.lock().step_starts.len();
+        state.read.take_if(|read| read.started != started);
+        let read = state.read.get_or_insert_with(|| self.entries_read(started));
+
         let shared = &self.session.shared;
         let build = |node: &str| self.session.cluster.build(node);
         let (nodes, names) = state.observer.cluster(&state.views, |pid| shared.registry.label(pid), build);
         let others = self.variables.iter().filter_map(|variable| {
             let value = match *variable {
                 "received" => return Some((*variable, state.received.value(&shared.tallies))),
-                "steps" => self.steps(),
+                "steps" => self.steps(&read.steps),
                 "downs" => shared.downs(),
-                "faults" => self.faults(),
+                "faults" => self.faults(&read.faults),
                 "loads" => return Some((*variable, self.loads())),
                 _ => return None,
             };
@@ -235,12 +250,27 @@ impl Monitor {
         }
     }
 
-    /// The keys of a variable that the expectations and the current step read; `None` if they may read any.
-    fn keys_read(&self, variable: &str) -> Option<BTreeSet<&str>> {
+    fn entries_read(&self, started: usize) -> EntriesRead {
+        let step = |id| match self.session.points.point(id) {
+            Some(Point::Step(index)) => Some(index),
+            _ => None,
+        };
+        let steps = match self.keys_read("steps", started) {
+            Some(ids) => ids.into_iter().filter_map(step).collect(),
+            None => (0..self.scenario().steps.len()).collect(),
+        };
+        let faults = match self.keys_read("faults", started) {
+            Some(ids) => ids.into_iter().filter_map(|id| self.fault_ids.get(id)).cloned().collect(),
+            None => self.fault_ids.iter().cloned().collect(),
+        };
+        EntriesRead { started, steps, faults }
+    }
+
+    /// The keys of a variable that the expectations and the last started step read; `None` if they may read any.
+    fn keys_read(&self, variable: &str, started: usize) -> Option<BTreeSet<&str>> {
         if self.session.options.breakpoint.is_some() {
             return None;
         }
-        let started = self.session.results.lock().step_starts.len();
         let awaited = self.scenario().steps[..started].last().and_then(|step| match &step.action {
             Action::Await { condition, .. } => Some(condition),
             _ => None,
@@ -254,20 +284,11 @@ impl Monitor {
         Some(keys)
     }
 
-    /// The variable `steps`, as far as it is read.
-    fn steps(&self) -> Value {
+    /// The variable `steps`, with the steps at these indices.
+    fn steps(&self, indices: &[usize]) -> Value {
         let steps = &self.scenario().steps;
-        let step = |id| match self.session.points.point(id) {
-            Some(Point::Step(index)) => Some(index),
-            _ => None,
-        };
-        let indices: Vec<usize> = match self.keys_read("steps") {
-            Some(ids) => ids.into_iter().filter_map(step).collect(),
-            None => (0..steps.len()).collect(),
-        };
-
         let results = self.session.results.lock();
-        let shown = indices.into_iter().filter_map(|index| {
+        let shown = indices.iter().filter_map(|&index| {
             let id = steps[index].id.clone()?;
             let of = &results.steps[index];
             Some((id, json!({ "outcome": of.outcome.name(), "reply": of.reply, "error": of.error })))
@@ -275,15 +296,11 @@ impl Monitor {
         Value::Object(shown.collect())
     }
 
-    /// The variable `faults`, as far as it is read.
-    fn faults(&self) -> Value {
+    /// The variable `faults`, with these ids.
+    fn faults(&self, ids: &[String]) -> Value {
         let Session { faults, cluster, points, .. } = &*self.session;
-        let ids = match self.keys_read("faults") {
-            Some(ids) => ids.into_iter().filter(|id| self.fault_ids.contains(*id)).collect(),
-            None => self.fault_ids.iter().map(String::as_str).collect::<Vec<_>>(),
-        };
         let counts = if ids.is_empty() { BTreeMap::new() } else { cluster.counts() };
-        faults.json(ids.into_iter(), &counts, points.now())
+        faults.json(ids.iter().map(String::as_str), &counts, points.now())
     }
 
     /// The variable `loads`. A load that has not measured has only `done`: zeros would meet every upper bound.

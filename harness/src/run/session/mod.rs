@@ -1,11 +1,10 @@
-//! What all parts of one run share: its options, its results so far, its faults and its points in time.
+//! What all parts of one run share: its options, its results so far, and its faults.
 
 pub(super) mod command;
 mod error;
 mod faults;
 mod moment;
 mod options;
-mod points;
 mod state;
 mod step;
 

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use regatta::Incarnation;
 use regatta_node::behaviour::SharedState;
 use regatta_node::history::{Event, EventKind};
+use regatta_node::observe::Points;
 use regatta_node::world::{NodeError, RunContext};
 use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
 use regatta_scenario::model::Target;
@@ -20,7 +21,6 @@ use regatta_text::name_text;
 use super::error::StepError;
 use super::faults::FaultLog;
 use super::options::RunOptions;
-use super::points::Points;
 use super::step::StepState;
 use crate::world::Cluster;
 

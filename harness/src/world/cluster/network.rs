@@ -57,8 +57,10 @@ impl Cluster {
     /// What the rules have done so far, by fault.
     pub(crate) fn counts(&self) -> BTreeMap<Key, Counts> {
         let mut all = self.state.lock().past_counts.clone();
-        let of_nodes = self.nodes().into_iter().map(|node| node.control.counts());
-        add_counts(&mut all, of_nodes.chain([self.backend.counts()]).flatten());
+        for node in self.nodes() {
+            Counts::add_all(&mut all, node.control.counts());
+        }
+        Counts::add_all(&mut all, self.backend.counts());
         all
     }
 
@@ -99,7 +101,7 @@ impl Cluster {
         let mut state = self.state.lock();
         let build = state.builds[&node.name];
         *state.past_refused.entry((node.name.clone(), build)).or_default() += refused;
-        add_counts(&mut state.past_counts, counts);
+        Counts::add_all(&mut state.past_counts, counts);
         state.past_captured.push(captured);
     }
 
@@ -119,11 +121,5 @@ impl Cluster {
             }
         }
         let _ended = join_all(pending).await;
-    }
-}
-
-fn add_counts(all: &mut BTreeMap<Key, Counts>, more: impl IntoIterator<Item = (Key, Counts)>) {
-    for (key, counts) in more {
-        all.entry(key).or_default().add(&counts);
     }
 }

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_node::history::Recorder;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Point;
 use tokio::sync::watch;
 
+use crate::history::Recorder;
+
 /// The points that were reached, with their times since the run's start.
-pub(crate) struct Points {
+pub struct Points {
     time: Arc<Recorder>,
     /// [`Scenario::point`] as a table: each observation looks points up.
     by_id: HashMap<String, Point>,
@@ -19,7 +20,8 @@ pub(crate) struct Points {
 }
 
 impl Points {
-    pub(crate) fn new(scenario: &Scenario, time: Arc<Recorder>) -> Self {
+    /// No point is reached yet. `time` has the clock of the run.
+    pub fn new(scenario: &Scenario, time: Arc<Recorder>) -> Self {
         let steps = scenario.steps.iter().enumerate();
         let steps = steps.filter_map(|(index, step)| Some((step.id.clone()?, Point::Step(index))));
         let expectations = scenario.expectations.iter().enumerate();
@@ -31,12 +33,12 @@ impl Points {
     }
 
     /// The time since the run's start.
-    pub(crate) fn now(&self) -> Duration {
+    pub fn now(&self) -> Duration {
         self.time.now()
     }
 
     /// A point is reached, or without one the first step starts. Only the first time counts.
-    pub(crate) fn reach(&self, point: Option<Point>) {
+    pub fn reach(&self, point: Option<Point>) {
         let now = self.now();
         self.reached.send_modify(|reached| {
             reached.entry(point).or_insert(now);
@@ -44,23 +46,23 @@ impl Points {
     }
 
     /// When the first step started.
-    pub(crate) fn first_step(&self) -> Option<Duration> {
+    pub fn first_step(&self) -> Option<Duration> {
         self.reached.borrow().get(&None).copied()
     }
 
     /// The point with this id.
-    pub(crate) fn point(&self, id: &str) -> Option<Point> {
+    pub fn point(&self, id: &str) -> Option<Point> {
         self.by_id.get(id).copied()
     }
 
     /// When the point with this id was reached.
-    pub(crate) fn when(&self, id: &str) -> Option<Duration> {
+    pub fn when(&self, id: &str) -> Option<Duration> {
         let point = self.point(id)?;
         self.reached.borrow().get(&Some(point)).copied()
     }
 
     /// Waits for the point with this id, or without one for the first step.
-    pub(crate) async fn wait(&self, id: Option<&str>) {
+    pub async fn wait(&self, id: Option<&str>) {
         let point = id.and_then(|id| self.point(id));
         let mut reached = self.reached.subscribe();
         drop(reached.wait_for(|reached| reached.contains_key(&point)).await);

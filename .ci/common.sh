@@ -30,10 +30,16 @@ print_slowest_tests() {
         sort -rn | awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%7.1f s %s\n", seconds, $0 }'
 }
 
-# Goes to the example of a user's crate. Clippy checks its code while it is compiled.
-enter_own_cluster() {
+# From now on, Clippy checks each crate of a workspace while Cargo compiles it, and any warning is an error.
+lint_while_compiling() {
     need_clippy
-    export CARGO_TARGET_DIR="$root/target" RUSTC_WORKSPACE_WRAPPER="$root/.ci/clippy-rustc"
+    export RUSTC_WORKSPACE_WRAPPER="$root/.ci/clippy-rustc"
+}
+
+# Goes to the example of a user's crate.
+enter_own_cluster() {
+    lint_while_compiling
+    export CARGO_TARGET_DIR="$root/target"
     # This saves the release build a second pass of optimisation. The steps compare that build only with itself.
     export CARGO_PROFILE_RELEASE_LTO=off
     cd "$root/examples/own-cluster"

@@ -72,14 +72,14 @@ impl Observer {
     pub fn cluster(
         &mut self,
         views: &Views,
-        label: impl Fn(Pid) -> String,
-        build: impl Fn(&str) -> Build,
+        label: &dyn Fn(Pid) -> String,
+        build: &dyn Fn(&str) -> Build,
     ) -> (Value, Value) {
         let mut changed = self.made.is_empty();
         for described in &self.scenario.nodes {
             let view = views.get(&described.name);
             let groups = view.into_iter().flat_map(|view| &view.counted.groups);
-            let labels: Vec<String> = groups.flat_map(|(_, members)| members).copied().map(&label).collect();
+            let labels: Vec<String> = groups.flat_map(|(_, members)| members).copied().map(label).collect();
             let build = build(&described.name);
             let is_same = |made: &Made| {
                 made.view.as_ref().map(Arc::as_ptr) == view.map(Arc::as_ptr)
@@ -87,7 +87,7 @@ impl Observer {
                     && made.build == build
             };
             if !self.made.get(&described.name).is_some_and(is_same) {
-                let value = node(described, build, view.map(|view| &**view), &label);
+                let value = node(described, build, view.map(|view| &**view), label);
                 self.made.insert(described.name.clone(), Made { view: view.cloned(), labels, build, value });
                 changed = true;
             }
@@ -102,7 +102,7 @@ impl Observer {
     }
 }
 
-fn node(described: &Node, build: Build, view: Option<&NodeView>, label: impl Fn(Pid) -> String) -> Value {
+fn node(described: &Node, build: Build, view: Option<&NodeView>, label: &dyn Fn(Pid) -> String) -> Value {
     let not_running = NodeView::default();
     let shown = view.unwrap_or(&not_running);
     let counted = &shown.counted;
@@ -218,7 +218,7 @@ mod tests {
     fn a_node_has_the_fields_that_conditions_are_checked_against() {
         let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
         let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
-        let Value::Map(made) = node(&scenario.nodes[0], Build::Current, None, |_| String::new()) else {
+        let Value::Map(made) = node(&scenario.nodes[0], Build::Current, None, &|_| String::new()) else {
             panic!("a record")
         };
         let checked = BTreeSet::from_iter(regatta_scenario::condition::fields("nodes"));
@@ -233,7 +233,7 @@ mod tests {
         view.counted.groups.push(("g".to_owned(), vec!["<1.1>".parse().expect("a pid")]));
         let views = Views::from([("a".to_owned(), Arc::new(view))]);
         for label in ["<1.1>", "worker"] {
-            let (nodes, _) = observer.cluster(&views, |_| label.to_owned(), |_| Build::Current);
+            let (nodes, _) = observer.cluster(&views, &|_| label.to_owned(), &|_| Build::Current);
             assert!(format!("{nodes:?}").contains(label), "{nodes:?}");
         }
     }

@@ -214,7 +214,7 @@ impl Monitor {
 
         let shared = &self.session.shared;
         let build = |node: &str| self.session.cluster.build(node);
-        let (nodes, names) = state.observer.cluster(&state.views, |pid| shared.registry.label(pid), build);
+        let (nodes, names) = state.observer.cluster(&state.views, &|pid| shared.registry.label(pid), &build);
         let others = self.variables.iter().filter_map(|variable| {
             let value = match *variable {
                 "received" => return Some((*variable, state.received.value(&shared.tallies))),

@@ -1,9 +1,9 @@
 //! The operations of the built-in `client` on a register are [linearizable](super::linearizable).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use litemap::LiteMap;
 use regatta_linear::{Register, RegisterInput, Reply, Stamp};
 
 use super::checker::{History, seconds};
@@ -26,7 +26,7 @@ fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
         operations.answer(start, Reply::Done);
     }
 
-    let mut open = LiteMap::new_vec();
+    let mut open = BTreeMap::new();
     for event in &history.events {
         operations.at(Stamp::Time(Duration::from_nanos(event.at_ns)));
         match event.kind {

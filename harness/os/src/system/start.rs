@@ -29,7 +29,7 @@ pub struct Start {
 
 thread_local! {
     /// It has no destructor, so that it can be read at any time.
-static CURRENT: Slot<Start> = const { Slot::new() };
+    static CURRENT: Slot<Start> = const { Slot::new() };
 }
 
 /// Lets a thread belong to a start. Dropping it returns the thread to the start that it had before.

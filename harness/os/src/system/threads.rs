@@ -39,7 +39,7 @@ pub(super) enum Role {
 
 thread_local! {
     /// These have no destructors, so that they can be read at any time.
-static THREADS: Slot<Threads> = const { Slot::new() };
+    static THREADS: Slot<Threads> = const { Slot::new() };
     /// Unlike the simulated system, the role stays while the harness answers a call, because it may need a lock for that.
     static ROLE: Cell<Option<Role>> = const { Cell::new(None) };
     /// What is left of this thread's turn. It has no steps on a thread that cannot be preempted.

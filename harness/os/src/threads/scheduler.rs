@@ -66,7 +66,7 @@ pub(super) struct Scheduler {
     threads: LiteMap<ThreadId, Thread>,
     last_id: ThreadId,
     ready: Vec<ThreadId>,
-    waiters: LiteMap<Key, Vec<ThreadId>>,
+    waiters: BTreeMap<Key, Vec<ThreadId>>,
     /// Of the waiting and the delayed threads.
     deadlines: BTreeSet<(u64, ThreadId)>,
     /// The addresses at which the threads of ended groups have stopped.
@@ -128,7 +128,7 @@ impl Scheduler {
             threads,
             last_id: ThreadId::SIMULATION,
             ready: Vec::new(),
-            waiters: LiteMap::new(),
+            waiters: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             ended_waiters: BTreeMap::new(),
             settling: None,

@@ -7,10 +7,10 @@
 //! secret here, and the validity of [signatures](super::signatures). The results are those of the plain way.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use curve25519_dalek::scalar::clamp_integer;
 use curve25519_dalek::{MontgomeryPoint, Scalar};
-use litemap::LiteMap;
 use regatta_scenario::random::Random;
 use rustls::crypto::{
     ActiveKeyExchange, CryptoProvider, GetRandomFailed, SecureRandom, SharedSecret, SupportedKxGroup,
@@ -24,7 +24,7 @@ use super::signatures;
 thread_local! {
     static RANDOM: RefCell<Option<Random>> = const { RefCell::new(None) };
     /// The exchanges that have started and not ended, by public key.
-    static OPEN: RefCell<LiteMap<[u8; 32], Open>> = const { RefCell::new(LiteMap::new()) };
+    static OPEN: RefCell<BTreeMap<[u8; 32], Open>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// While this exists, its thread draws random numbers from the seed.
@@ -185,7 +185,7 @@ mod tests {
             assert_eq!(server.complete(&client_key).unwrap().secret_bytes(), expected(server_key));
             assert_eq!(second_server.complete(&client_key).unwrap().secret_bytes(), expected(second_key));
             assert_eq!(client.complete(&server_key).unwrap().secret_bytes(), expected(server_key));
-            assert!(OPEN.with_borrow(LiteMap::is_empty));
+            assert!(OPEN.with_borrow(BTreeMap::is_empty));
         }
     }
 

@@ -68,7 +68,7 @@ impl InitArgs {
         };
 
         // Cargo lists the locked versions only while the manifest still matches them.
-        let locked = if package.uses_harness() { None } else { Locked::read(&package.workspace) };
+        let locked = if package.uses_harness() { None } else { Locked::read(&package.workspace, terminal) };
         if let Err(error) = changes::apply(package.folder(), &plan.changes) {
             writeln!(terminal.err, "error: {error}");
             return exit::BAD_FILE;

@@ -8,6 +8,8 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use regatta_harness::cli::Terminal;
+
 /// A workspace with a lock file, before it depends on the harness.
 pub(super) struct Locked<'a> {
     workspace: &'a Path,
@@ -36,10 +38,13 @@ struct Release {
 
 impl<'a> Locked<'a> {
     /// Returns `None` without a lock file, because no version has been chosen yet.
-    pub(super) fn read(workspace: &'a Path) -> Option<Self> {
+    pub(super) fn read(workspace: &'a Path, terminal: &mut Terminal<'_>) -> Option<Self> {
         if !workspace.join("Cargo.lock").exists() {
             return None;
         }
+
+        // Cargo may have to download crates, and its own progress is hidden.
+        writeln!(terminal.err, "asking Cargo which locked versions will change");
 
         // All members share the lock file, and any of their features may be shipped.
         let tree = cargo(workspace, "tree --locked --workspace --all-features --edges normal --prefix none");

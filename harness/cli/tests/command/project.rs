@@ -258,6 +258,16 @@ fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_th
     has(regatta(explore), &["level 3, assertions false"]);
 }
 
+#[test]
+fn explore_builds_nothing_if_it_cannot_tell_which_crates_to_optimise() {
+    let project = Project::new();
+    project.write("repo/inside/Cargo.toml", "[package]\nname = 'other'\nedition = '2024'");
+    let output = project.regatta(&["explore"]).output().expect("it runs");
+    for part in ["no matching package", "Cargo cannot get the dependencies"] {
+        assert!(!output.status.success() && text(&output).contains(part), "{}", text(&output));
+    }
+}
+
 /// Stands in for the harness, and counts the points of preemption in the code of each dependency.
 const PREEMPTED_SUITE: &str = r#"
 std::arch::global_asm!(

@@ -36,7 +36,7 @@ impl Target {
     /// The values of Cargo's `--config` that define the profile, unless the workspace does.
     ///
     /// # Errors
-    /// Cargo cannot be started, or was interrupted.
+    /// Cargo cannot be started, cannot get the dependencies, or was interrupted.
     pub(super) fn explore_profile(&self, stop: &Stop) -> Result<Vec<String>, Error> {
         // Cargo has read this file already, and reports what is wrong with it.
         let manifest = fs::read_to_string(self.workspace.join("Cargo.toml")).unwrap_or_default();
@@ -56,9 +56,14 @@ impl Target {
 
     /// The lock file cannot tell, because it lacks the harness before the first build.
     fn depends_on(&self, package: &str, stop: &Stop) -> Result<bool, Error> {
+        // Cargo downloads the dependencies here, so it shows its progress and its errors.
         let mut tree = build::cargo(&self.package);
-        tree.args(["tree", "--quiet", "--depth=0", "--invert", package]).stderr(Stdio::piped());
-        Ok(child::output(&mut tree, stop)?.status.success())
+        tree.args(["tree", "--prefix=none"]).stderr(Stdio::inherit());
+        let tree = child::output(&mut tree, stop)?;
+        if !tree.status.success() {
+            return Err(format!("Cargo cannot get the dependencies of {}", self.package.display()).into());
+        }
+        Ok(String::from_utf8_lossy(&tree.stdout).lines().any(|line| line.split(' ').next() == Some(package)))
     }
 }
 

@@ -29,7 +29,7 @@ use regatta_text::{exit, indented, name_text, plural};
 use self::changes::Change;
 use self::manifest::Manifest;
 use self::package::Package;
-use self::versions::{DRY_RUN, Locked};
+use self::versions::Locked;
 use crate::source::{SourceArgs, toml_string};
 
 /// Add a test suite and a first scenario to the crate in this folder.
@@ -67,7 +67,7 @@ impl InitArgs {
             }
         };
 
-        // Cargo lists the locked versions only while the manifest still matches them.
+        // What is shipped now must be known before the manifest changes.
         let locked = if package.uses_harness() { None } else { Locked::read(&package.workspace, terminal) };
         if let Err(error) = changes::apply(package.folder(), &plan.changes) {
             writeln!(terminal.err, "error: {error}");
@@ -168,7 +168,7 @@ impl Plan {
         Ok(())
     }
 
-    fn report(&self, package: &Package, locked: Option<&Locked<'_>>, terminal: &mut Terminal<'_>) {
+    fn report(&self, package: &Package, locked: Option<&Locked>, terminal: &mut Terminal<'_>) {
         if self.changes.is_empty() {
             return writeln!(terminal.out, "`{}` has a suite already. Nothing was changed.", package.name);
         }
@@ -183,7 +183,7 @@ impl Plan {
             Some(Err(why)) => writeln!(
                 terminal.err,
                 "warning: Cargo cannot resolve the dependencies with the harness: {}\n\
-                 Once that is fixed, `cargo {DRY_RUN}` lists the versions that a build will change.",
+                 Once that is fixed, `cargo update --workspace --dry-run` lists the versions that a build will change.",
                 indented(&why)
             ),
             None => {}

@@ -110,11 +110,22 @@ fn without_a_lock_file_nothing_is_resolved() {
 }
 
 #[test]
-fn with_an_outdated_lock_file_the_crates_of_tests_are_listed_too() {
-    let folder = workspace("taster = '1.1'");
-    write_crate(&folder, "work/cake", "cake", "0.1.0", "oven = '1'\nwater = '1'");
+fn a_crate_is_listed_if_the_harness_keeps_its_old_version_or_if_it_is_newly_shipped() {
+    let folder = workspace("kettle = '1.3'\nwater = '1'");
+    publish(&folder, "kettle", "1.3.0", "water = '2'\nwhistle = '1'");
+    publish(&folder, "whistle", "1.0.0", "");
+
     let output = init(&folder);
-    assert!(output.contains("or test with:\n    taster  1.0.0 -> 1.2.0\n"), "{output}");
+    let list = "    kettle   1.0.0 -> 1.3.0\n    water    1.0.0 -> 2.0.0\n    whistle  1.0.0 is new\n";
+    assert!(output.contains(list), "{output}");
+}
+
+#[test]
+fn what_an_outdated_lock_file_changes_anyway_is_not_listed() {
+    let folder = workspace("taster = '1.1'");
+    write_crate(&folder, "work/cake", "cake", "0.1.0", "oven = '1.1'");
+    let output = init(&folder);
+    assert!(output.contains("keep their versions"), "{output}");
 }
 
 #[test]

@@ -55,6 +55,8 @@ impl Shrink {
         let (scenario, seed, planted) = self.case(&terminal.behaviours.vocabulary())?;
         let out = self.out.clone().unwrap_or_else(|| {
             let name = scenario.area_and_name().replace('/', "-");
+            // The name of a finding's file has the seed already.
+            let name = name.strip_suffix(&format!("-{seed}")).unwrap_or(&name);
             files::project().join(REPORTED).join(format!("{name}-{seed}.toml"))
         });
         if out.exists() {

@@ -69,7 +69,9 @@ pub(super) fn text(threads: Vec<Listed>, has_ended_threads: bool) -> String {
         frames.iter().for_each(|frame| _ = writeln!(text, "    in {frame}"));
     }
     if entries.len() > ENTRIES_MAX {
-        let _never = writeln!(text, "and threads at {} more places", entries.len() - ENTRIES_MAX);
+        let more = entries.len() - ENTRIES_MAX;
+        let places = if more == 1 { "place" } else { "places" };
+        let _never = writeln!(text, "and threads at {more} more {places}");
     }
     if waits_in_static && has_ended_threads {
         text += "a crashed node may still hold that `static`, which a real crash would have reset\n";

@@ -30,6 +30,7 @@
 //! | [`draft`] | a scenario that is being reduced |
 //! | [`swarm`] | a scenario to which seeds add faults |
 
+mod build_command;
 pub mod condition;
 pub mod document;
 pub mod draft;
@@ -40,6 +41,7 @@ pub mod swarm;
 mod tree;
 mod vocabulary;
 
+pub use build_command::{BuildCommand, BuildError};
 pub use model::{Capability, Cell, Scenario, World};
 #[doc(hidden)]
 pub use read::PortableFault;

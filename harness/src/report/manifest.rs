@@ -20,7 +20,7 @@ use crate::run::RunReport;
 /// The file with the [`Manifest`].
 pub(crate) const MANIFEST: &str = "run.json";
 
-const SCHEMA: &str = "regatta.failure/4";
+const SCHEMA: &str = "regatta.failure/5";
 const FORMAT: Format = Format::new(SCHEMA, upgrade);
 /// How much of the program is read to identify its build.
 const HEAD_BYTES: u64 = 64 << 10;

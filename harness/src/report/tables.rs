@@ -5,7 +5,7 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Detection, Figures, interval_ends, lost};
+use regatta_scenario::document::{Detection, Figures, P95_US, SATURATION_RATE, interval_ends, time_text};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -28,7 +28,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         Some(margin) => {
             let [low, high] = interval_ends(load.rate, margin);
             let [low, high] = [low.floor(), high.ceil()].map(|end| grouped(end as u64));
-            format!("{rate} ± {:.1} % ({low} to {high})", margin * 100.0)
+            format!("{rate} ± {:.1} % ({low} to {high}), p99 {}", margin * 100.0, time_text(load.p99_us))
         }
         None if knee.is_some() => format!("{rate} at the knee"),
         // Closed loads of messages do not read the exact clock of a simulation. Those through a client may send no datagram.
@@ -50,6 +50,9 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         None if load.model == "flood" => format!("{rate}, one way"),
         None => format!("{rate} with {} in flight", grouped(shown.in_flight)),
     };
+    if let Some(saturation) = load.get(SATURATION_RATE) {
+        summary.push_str(&format!(", saturation at {}/s", grouped(saturation.round() as u64)));
+    }
     if load.errors > 0 {
         summary.push_str(&format!(", {}", plural(load.errors, "error")));
     }
@@ -71,7 +74,7 @@ pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
             }));
         }
     }
-    let head = ["", "offered", "per second", "p50 µs", "p90 µs", "p99 µs", "p99.9 µs", "max µs", "samples"];
+    let head = ["", "offered", "per second", "p50", "p90", "p95", "p99", "p99.9", "max", "samples"];
     table(
         &[&head],
         vec![
@@ -152,10 +155,8 @@ fn table(head: &[&[&str]], groups: Vec<(&str, &str, Vec<Row>)>) -> Vec<Line> {
 
 fn cells(name: &str, step: &Figures) -> Vec<String> {
     let is_one_way = step.model == "flood";
-    let times = match is_one_way {
-        true => ["-"; 5].map(str::to_owned),
-        false => [step.p50_us, step.p90_us, step.p99_us, step.p999_us, step.max_us].map(micros),
-    };
+    let times = ["p50_us", "p90_us", P95_US, "p99_us", "p999_us", "max_us"]
+        .map(|name| step.get(name).filter(|_| !is_one_way).map_or("-".to_owned(), time_text));
     let offered = match step.offered_rate {
         _ if is_one_way => "-".to_owned(),
         0.0 => format!("{} in flight", step.in_flight),
@@ -213,18 +214,7 @@ fn detection_cells(title: &str, detection: &Detection) -> Vec<String> {
 }
 
 fn median_and_p99(load: &Figures) -> String {
-    let [median, p99] =
-        [load.p50_us, load.p99_us].map(|us| if us == lost::LOST { micros(us) } else { micros(us) + " µs" });
-    format!("median {median}, p99 {p99}")
-}
-
-/// Microseconds, with a decimal below 1,000; or `lost`.
-fn micros(us: f64) -> String {
-    match us {
-        lost::LOST => lost::WORD.to_owned(),
-        ..1_000.0 => format!("{us:.1}"),
-        _ => format!("{us:.0}"),
-    }
+    format!("median {}, p99 {}", time_text(load.p50_us), time_text(load.p99_us))
 }
 
 /// A number in groups of three digits: `1 024 000`.
@@ -263,7 +253,7 @@ mod tests {
         assert_eq!(summary(Figures { errors: 1, ..load("flood", 0) }), "12 345 messages/s, one way, 1 error");
         assert_eq!(
             summary(Figures { rate_margin: Some(0.043), ..load("search", 0) }),
-            "12 345 replies/s ± 4.3 % (11 836 to 12 876)"
+            "12 345 replies/s ± 4.3 % (11 836 to 12 876), p99 1099 µs"
         );
         let steps = vec![Figures { rate: 7.0, ..Figures::default() }];
         assert_eq!(summary(Figures { knee: Some(0), steps, ..load("curve", 0) }), "7 replies/s at the knee");

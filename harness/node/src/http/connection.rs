@@ -21,6 +21,7 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::unconstrained;
+use tokio::time::Instant;
 
 use super::response::unknown;
 use crate::behaviour::Failure;
@@ -36,6 +37,8 @@ pub(super) struct Connection {
     driver: Option<Box<http1::Connection<Socket, Full<Bytes>>>>,
     /// Whether a part of the request waits for room in the socket.
     is_writing: Arc<AtomicBool>,
+    /// When it was last put aside in a pool.
+    pub(super) idle_since: Option<Instant>,
 }
 
 impl Connection {
@@ -53,7 +56,7 @@ impl Connection {
             .handshake(socket)
             .await
             .map_err(io::Error::other)?;
-        Ok(Self { to, sender, driver: Some(Box::new(driver)), is_writing })
+        Ok(Self { to, sender, driver: Some(Box::new(driver)), is_writing, idle_since: None })
     }
 
     /// Sends a request, and returns when the head of the response has arrived.

@@ -11,6 +11,6 @@ mod tests;
 
 pub use events::{Event, Events};
 pub use pool::{Answer, Pool};
-pub(crate) use pool::{ON_PASS_OVER, OnPassOver};
+pub(crate) use pool::{CLIENT_LIMITS, ON_HINDRANCE, OnHindrance};
 pub use request::Request;
 pub use response::Response;

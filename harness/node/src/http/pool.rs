@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use regatta_os::allocation::uncounted_future;
@@ -52,12 +53,12 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-/// Gets the address of a server whose request went to another server, and the reason.
-pub(crate) type OnPassOver = Arc<dyn Fn(SocketAddr, &str) + Send + Sync>;
+/// Gets the address of a server whose request did not take the straight way, and words about that server that say why.
+pub(crate) type OnHindrance = Arc<dyn Fn(SocketAddr, &str) + Send + Sync>;
 
 tokio::task_local! {
     /// A load sets this around each request, so it also hears of a pool that a function of the suite has made.
-    pub(crate) static ON_PASS_OVER: OnPassOver;
+    pub(crate) static ON_HINDRANCE: OnHindrance;
 }
 
 /// What becomes of the body of a response.
@@ -78,6 +79,9 @@ impl Pool {
     /// first connection that it gets. A server that has proved to be slow gets twice its round trip instead, so it keeps its
     /// share. A server that is passed over is named in the log, and in the report of a load.
     ///
+    /// Only within a load is a request ever sent again: if it has met the close of an idle connection, and either was not
+    /// written or has the method `GET`, `HEAD` or `OPTIONS`.
+    ///
     /// # Errors
     /// Like [`Request::send`] and [`Response::bytes`]. The text has no address, so it can be the kind of a failure in a load.
     pub async fn send(&self, request: &Request) -> Result<Answer, Failure> {
@@ -90,12 +94,30 @@ impl Pool {
     }
 
     async fn exchange(&self, request: &Request, body_use: BodyUse) -> Result<Answer, Failure> {
-        let request = request.outgoing()?;
+        let outgoing = request.outgoing()?;
+        let is_safe = outgoing.method().is_safe();
         let no_connection = |error| Failure::NoEffect(format!("no connection: {}", reason(&error)));
         let (server, connection) = self.connect().await.map_err(no_connection)?;
 
         let begun = Instant::now();
-        let mut response = Response::fetch(connection, request).await?;
+        let idle = connection.idle_since.map(|since| begun - since);
+        let mut response = match Response::fetch(connection, outgoing).await {
+            Ok(response) => {
+                server.handle_kept_open(idle.unwrap_or_default());
+                response
+            }
+            Err(failure) => {
+                let may_repeat = is_safe || matches!(failure, Failure::NoEffect(_));
+                let has_met_close = idle.is_some_and(|idle| server.may_have_closed(idle, begun.elapsed()));
+                let count = ON_HINDRANCE.try_with(Arc::clone).ok().filter(|_| may_repeat && has_met_close);
+                let Some(count) = count else { return Err(failure) };
+
+                // A server that takes no new connection has failed after all.
+                let connection = Connection::open(server.address).await.map_err(|_| failure)?;
+                count(server.address, "closed an idle connection, so a request was sent again");
+                Response::fetch(connection, request.outgoing()?).await?
+            }
+        };
         let took = begun.elapsed();
 
         let mut answer = Answer { status: response.status(), body: Vec::new() };
@@ -103,7 +125,8 @@ impl Pool {
             BodyUse::Keep => answer.body = response.read_body().await?,
             BodyUse::Discard => while response.next_part().await?.is_some() {},
         }
-        server.handle_answered(response.connection, took);
+        let kept_for = response.header("Keep-Alive").and_then(keep_alive_timeout);
+        server.handle_answered(response.connection, took, kept_for);
         Ok(answer)
     }
 
@@ -147,7 +170,8 @@ impl Pool {
         if server.address != meant.address {
             let why = why_not_meant.as_deref().unwrap_or("no connection in time");
             meant.handle_passed_over(why);
-            let _outside_a_load = ON_PASS_OVER.try_with(|count| count(meant.address, why));
+            let _outside_a_load =
+                ON_HINDRANCE.try_with(|count| count(meant.address, &format!("was passed over: {why}")));
         }
         Ok((server, connection))
     }
@@ -169,12 +193,25 @@ async fn first_to_end<'a>(attempts: &mut Vec<(&'a Server, Attempt)>) -> (&'a Ser
     (server, result.inspect(|_| server.handle_connected(&attempt)))
 }
 
+/// For how long a server keeps an idle connection open, from a header such as `Keep-Alive: timeout=5, max=100`.
+fn keep_alive_timeout(header: &str) -> Option<Duration> {
+    let seconds = header.split(',').find_map(|parameter| parameter.trim().strip_prefix("timeout="))?;
+    seconds.parse().ok().map(Duration::from_secs)
+}
+
 /// Why there is no connection. The kind of an error would not do, because many errors have the kind "uncategorized".
 pub(super) fn reason(error: &io::Error) -> String {
-    if error.raw_os_error() == Some(libc::EMFILE) {
-        return "the client has too many open files; raise `ulimit -n`".to_owned();
+    match error.raw_os_error() {
+        Some(libc::EMFILE | libc::ENFILE) => return NO_FILES.to_owned(),
+        Some(libc::EADDRNOTAVAIL) => return NO_PORTS.to_owned(),
+        _ => {}
     }
     // The number differs between systems.
     let text = error.to_string().to_lowercase();
     text.split_once(" (os error").map_or(&*text, |(words, _)| words).to_owned()
 }
+
+/// The reasons for a missing connection that lie with the client.
+pub(crate) const CLIENT_LIMITS: [&str; 2] = [NO_FILES, NO_PORTS];
+const NO_FILES: &str = "the client has too many open files; raise `ulimit -n`";
+const NO_PORTS: &str = "the client has run out of ports; keep connections open, or send from more nodes";

@@ -30,6 +30,12 @@ struct State {
     round_trip: Duration,
     /// Whether it was passed over since its last answer.
     is_passed_over: bool,
+    /// For how long it says that it keeps an idle connection open.
+    keeps_for: Option<Duration>,
+    /// The longest that a connection was idle before the server answered on it.
+    longest_kept: Duration,
+    /// Whether it has closed a connection that was idle.
+    closes_idle: bool,
 }
 
 /// A connection that is being opened.
@@ -45,8 +51,18 @@ impl Server {
 
     pub(super) fn take_idle(&self) -> Option<Connection> {
         self.state.lock().check_late_attempt();
-        let mut idle = std::iter::from_fn(|| self.state.lock().idle.pop());
-        idle.find_map(|mut connection| connection.is_reusable().then_some(connection))
+        // A request that cannot be repeated must not meet the close.
+        let idle_max = self.state.lock().keeps_for.map(|time| time - (time / 2).min(CLOSE_MARGIN));
+        let is_fresh = |connection: &Connection| {
+            idle_max.zip(connection.idle_since).is_none_or(|(most, since)| since.elapsed() < most)
+        };
+
+        let mut idle = std::iter::from_fn(|| self.state.lock().idle.pop()).filter(is_fresh);
+        idle.find_map(|mut connection| {
+            let is_open = connection.is_reusable();
+            self.state.lock().closes_idle |= !is_open;
+            is_open.then_some(connection)
+        })
     }
 
     pub(super) fn attempt(&self) -> Attempt {
@@ -85,14 +101,37 @@ impl Server {
         }
     }
 
-    /// Takes a connection back, on which a request and its response took this long.
-    pub(super) fn handle_answered(&self, mut connection: Connection, took: Duration) {
+    /// Notes an answer on a connection that had been idle for so long.
+    pub(super) fn handle_kept_open(&self, idle: Duration) {
+        let mut state = self.state.lock();
+        state.longest_kept = state.longest_kept.max(idle);
+    }
+
+    /// Whether a request may have failed because the server was closing the connection, which had been `idle`. A server that
+    /// drops requests at any time must not pass for that.
+    pub(super) fn may_have_closed(&self, idle: Duration, failed_after: Duration) -> bool {
+        let mut state = self.state.lock();
+        // The timer of a server that is known to close may be coarse, so it may have kept another connection longer.
+        let is_long = idle > if state.closes_idle { state.longest_kept / 2 } else { state.longest_kept };
+        is_long && failed_after <= state.patience()
+    }
+
+    /// Takes a connection back, on which a request and its response took this long. The response may say for how long the
+    /// server `keeps` it.
+    pub(super) fn handle_answered(
+        &self,
+        mut connection: Connection,
+        took: Duration,
+        keeps: Option<Duration>,
+    ) {
+        connection.idle_since = Some(Instant::now());
         let reusable = connection.is_reusable().then_some(connection);
         let mut state = self.state.lock();
         state.idle.extend(reusable);
         // An attempt that has outlasted an outage took far longer than a round trip.
         state.round_trip = state.round_trip.min(took);
         state.is_passed_over = false;
+        state.keeps_for = keeps;
     }
 }
 
@@ -128,3 +167,5 @@ impl fmt::Debug for Attempt {
 const PATIENCE_MIN: Duration = Duration::from_millis(250);
 /// TCP repeats an older attempt so rarely that a new attempt finds the server sooner.
 const LATE_MAX: Duration = Duration::from_secs(10);
+/// A connection is given up this long before the server says that it closes it. That covers a round trip and a coarse timer.
+const CLOSE_MARGIN: Duration = Duration::from_secs(1);

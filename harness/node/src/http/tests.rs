@@ -151,7 +151,11 @@ async fn an_early_answer_counts_whether_the_server_then_closes_or_reads_on() {
 
 #[test]
 fn an_error_without_a_kind_is_named() {
-    for (number, words) in [(libc::EMFILE, "too many open files"), (libc::ENOBUFS, "no buffer space")] {
+    for (number, words) in [
+        (libc::EMFILE, "too many open files"),
+        (libc::EADDRNOTAVAIL, "run out of ports"),
+        (libc::ENOBUFS, "no buffer space"),
+    ] {
         let reason = super::pool::reason(&io::Error::from_raw_os_error(number));
         assert!(reason.contains(words), "{reason}");
     }

@@ -67,7 +67,7 @@ where
     let mut all = Trial::new(load, in_flight);
     let handled = trials.iter().map(|one| one.handled).sum::<u64>();
     // Costs are read before histograms are merged, which is not the load's work.
-    before.since(from, 2 * handled, &mut all.figures);
+    before.since(load, from, 2 * handled, &mut all.figures);
     trials.iter().for_each(|one| all.add(one));
     Ok(all.finish())
 }

@@ -6,6 +6,7 @@
 use regatta_os::allocation::{allocations_of_load, uncounted};
 use regatta_os::platform::{resident_peak_kib, usage};
 use regatta_scenario::document::Figures;
+use regatta_scenario::model::Load;
 
 use super::source::{SocketCounts, Source};
 
@@ -15,6 +16,7 @@ pub(super) struct Reading {
     cpu_us: f64,
     context_switches: f64,
     datagrams: f64,
+    signals_received: u64,
     socket: Option<SocketCounts>,
     allocations: Option<u64>,
 }
@@ -27,6 +29,7 @@ impl Reading {
             cpu_us: us(usage.ru_utime) + us(usage.ru_stime),
             context_switches: (usage.ru_nvcsw + usage.ru_nivcsw) as f64,
             datagrams: (stats.datagrams_sent + stats.datagrams_received) as f64,
+            signals_received: stats.signals_received,
             socket: (from.socket)(),
             allocations: allocations_of_load(),
         }
@@ -34,16 +37,20 @@ impl Reading {
 
     /// Sets the costs in `figures` to what was spent since this reading, divided by the number of one-way messages.
     /// A round trip is two messages.
-    pub(super) fn since(&self, from: &Source, messages: u64, figures: &mut Figures) {
+    pub(super) fn since(&self, load: &Load, from: &Source, messages: u64, figures: &mut Figures) {
         let (now, messages) = (Self::now(from), messages.max(1) as f64);
         let each = |(now, then): (u64, u64)| now.saturating_sub(then) as f64 / messages;
         let socket = now.socket.zip(self.socket);
         figures.cpu_us_per_message = (now.cpu_us - self.cpu_us) / messages;
         figures.context_switches_per_message = (now.context_switches - self.context_switches) / messages;
-        figures.datagrams_per_message = (now.datagrams - self.datagrams) / messages;
-        figures.bytes_per_message = socket.map(|(now, then)| each((now.bytes, then.bytes)));
-        figures.socket_calls_per_message = socket.map(|(now, then)| each((now.calls, then.calls)));
         figures.allocations_per_message = now.allocations.zip(self.allocations).map(each);
         figures.rss_peak_mib = uncounted(resident_peak_kib) as f64 / 1024.0;
+
+        // A client may have sockets of its own. The datagrams are then only heartbeats, which are no cost of a request.
+        if load.round.requests().is_none() || now.signals_received > self.signals_received {
+            figures.datagrams_per_message = (now.datagrams - self.datagrams) / messages;
+            figures.bytes_per_message = socket.map(|(now, then)| each((now.bytes, then.bytes)));
+            figures.socket_calls_per_message = socket.map(|(now, then)| each((now.calls, then.calls)));
+        }
     }
 }

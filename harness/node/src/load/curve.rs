@@ -1,28 +1,35 @@
-//! The curve of latency over rate, below saturation.
+//! The curve of latency over rate, up to saturation.
 //!
-//! It stops early if the generator cannot keep up.
+//! Its steps are open loads, as far as the generator keeps up. The last step is the closed load that has measured the saturation.
 
-use regatta_scenario::document::Figures;
+use std::time::Duration;
+
 use regatta_scenario::document::lost::LOST;
+use regatta_scenario::document::{Figures, SATURATION_RATE};
 use regatta_scenario::model::Load;
 
 use super::error::LoadError;
 use super::open::{self, Offer, Target};
-use super::search;
 use super::source::Source;
-use super::staircase::Enough;
 use super::trial::Trial;
+use super::{saturation, search};
 
 /// Steps of a curve.
 const STEPS: u32 = 10;
 /// Trials at one rate, until the generator is in time.
 const TRIALS: usize = 3;
 
-/// Finds saturation, and measures at 10 % to 100 % of it.
-pub(super) async fn run(load: &Load, from: &Source, to: &Target) -> Result<Figures, LoadError> {
-    let saturation = search::run(load, from, to, Enough::CURVE).await?.rate;
+/// Measures at 10 % to 100 % of saturation. The figures are those of the highest open step that meets the goal.
+pub(super) async fn run(
+    load: &Load,
+    from: &Source,
+    to: &Target,
+    time: Duration,
+) -> Result<Figures, LoadError> {
+    let saturated = saturation::measure(load, from, to, time).await?.trial;
+    let saturation = saturated.figures.rate;
     let mut trials: Vec<Trial> = Vec::new();
-    for step in 1..=STEPS {
+    for step in 1..STEPS {
         let offer = Offer::new(load, saturation * f64::from(step) / f64::from(STEPS));
         let mut trial = open::run(load, from, to, offer, |_| {}).await?;
         for _ in 1..TRIALS {
@@ -30,6 +37,7 @@ pub(super) async fn run(load: &Load, from: &Source, to: &Target) -> Result<Figur
                 trial = open::run(load, from, to, offer, |_| {}).await?;
             }
         }
+        trial.check_client()?;
         // Rates that the generator cannot offer in time are not on the curve.
         match open::punctual(&trial) {
             Ok(()) => trials.push(trial),
@@ -37,9 +45,20 @@ pub(super) async fn run(load: &Load, from: &Source, to: &Target) -> Result<Figur
             Err(late) => return Err(late),
         }
     }
-    let mut figures = trials.last().ok_or(LoadError::Nothing)?.report(load, &trials)?;
+
+    let goal = load.model.goal();
+    let met = trials.iter().rposition(|trial| trial.holds(goal.or(Some(&search::GOAL))));
+    let mut reported = trials[met.unwrap_or(0)].clone();
+    reported.hindrances.add_all(&saturated.hindrances);
+    trials.push(saturated);
+
+    let mut figures = reported.report(load, &trials)?;
+    if met.is_none() && goal.is_some() {
+        figures.rate = 0.0;
+    }
     let points: Vec<_> = figures.steps.iter().map(|point| (point.rate, point.mean_us)).collect();
     figures.knee = knee(&points);
+    figures.set(SATURATION_RATE, saturation);
     Ok(figures)
 }
 

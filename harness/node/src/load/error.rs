@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use regatta_scenario::document::Failures;
+use regatta_scenario::document::{Failures, time_text};
 use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
@@ -14,6 +14,9 @@ pub(crate) enum LoadError {
     /// The load has no sender or receiver, for this reason.
     #[error("{0}")]
     NoPeer(&'static str),
+    /// A request has a placeholder for this environment variable.
+    #[error("its requests need the environment variable `{0}`, as text; set it")]
+    Variable(String),
     /// A sender's process ended early.
     #[error("a sender ended before it had measured")]
     Ended(#[from] RecvError),
@@ -31,23 +34,45 @@ pub(crate) enum LoadError {
     TooMany(f64),
     /// The load generator was late, so the figures would show its own stall.
     #[error(
-        "the load generator was late: {:.1} % of the requests left more than 1 ms after they were due, the worst \
-         {worst:?}; the figures would describe the generator and not the system",
-        share * 100.0
+        "the load generator was late: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
+         figures would describe the generator and not the system",
+        share * 100.0,
+        time_text(allowed.as_secs_f64() * 1e6),
+        time_text(worst.as_secs_f64() * 1e6)
     )]
     Late {
         /// The share of requests that were late.
         share: f64,
+        /// The delay from which they count as late.
+        allowed: Duration,
         /// The greatest delay.
         worst: Duration,
     },
+    /// Requests were not sent, because the load generator had reached this limit.
+    #[error("{count} requests were not sent, and the figures would blame the service: {limit}")]
+    ClientLimit { count: u64, limit: &'static str },
     /// The load generator's thread could not be started.
     #[error("the load generator could not be started: {0}")]
     Generator(#[source] io::Error),
     /// The machine's own speed could not be measured.
     #[error("the machine's own speed could not be measured, with datagrams over loopback: {0}")]
     Reference(#[source] io::Error),
-    /// The search found no rate, for this reason.
-    #[error("inconclusive: {0}")]
-    Inconclusive(String),
+    /// No load of a search has held the goal. `why` is about the last one.
+    #[error(
+        "no rate meets the goal, although the service gives up to {saturation:.0} replies a second: {why}"
+    )]
+    NoRate { why: String, saturation: f64 },
+    /// A search has run out of time. The scenario needs this `timeout` for each of its searches.
+    #[error(
+        "the search has run out of time before a steady load could hold; give the scenario a `timeout` of at least {}s \
+         for each search",
+        .0.as_secs() + 1
+    )]
+    TooShort(Duration),
+    /// More requests in flight always gave a higher rate.
+    #[error(
+        "the service has no limit that this load can reach: with {in_flight} requests in flight, its rate of {rate:.0} a \
+         second was still rising; use `model = \"open\"`"
+    )]
+    NoLimit { in_flight: u64, rate: f64 },
 }

@@ -89,6 +89,6 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid, tally: &Tally) -> R
         rate: counted as f64 / elapsed.as_secs_f64(),
         ..Figures::default()
     };
-    reading.since(from, replies, &mut figures);
+    reading.since(load, from, replies, &mut figures);
     Ok(figures)
 }

@@ -27,9 +27,14 @@ pub(super) struct IntervalHistograms {
 impl IntervalHistograms {
     /// For a measurement of about this length.
     pub(super) fn new(length: Duration) -> Self {
+        Self::at_most(INTERVALS_MAX, length)
+    }
+
+    /// The same, with at most so many intervals in that length.
+    pub(super) fn at_most(intervals: u32, length: Duration) -> Self {
         // A shorter measurement is one interval.
         let least = if length.is_zero() { INTERVAL_MIN } else { INTERVAL_MIN.min(length) };
-        Self { interval: least.max(length / INTERVALS_MAX), intervals: Vec::new(), lost: BTreeMap::new() }
+        Self { interval: least.max(length / intervals), intervals: Vec::new(), lost: BTreeMap::new() }
     }
 
     /// Records a response that arrived `at` after the measurement started.
@@ -76,12 +81,17 @@ impl IntervalHistograms {
 
     /// All times in one histogram.
     pub(super) fn whole(&self) -> Histogram<u64> {
-        let mut whole = histogram();
-        for interval in &self.intervals {
-            // As above.
-            let _ = whole.add(interval);
-        }
-        whole
+        merged(&self.intervals)
+    }
+
+    /// By how much response times grow in a measurement of this length, at the pace from its first half to its second.
+    pub(super) fn growth(&self, length: Duration) -> Duration {
+        let half = (length.div_duration_f64(self.interval) / 2.0).round() as usize;
+        let (earlier, later) = self.intervals.split_at(half.min(self.intervals.len()));
+        // A pause hardly moves a median.
+        let [earlier, later] = [earlier, later].map(|half| merged(half).value_at_quantile(0.5));
+        // The middles of the halves are half the length apart.
+        Duration::from_nanos(later.saturating_sub(earlier) * 2)
     }
 
     /// An HdrHistogram interval log whose lines are tagged with the load's id.
@@ -90,6 +100,15 @@ impl IntervalHistograms {
         let log = write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)));
         log + &write_lost(self.lost.iter().map(|(index, count)| (self.interval * *index as u32, *count)))
     }
+}
+
+fn merged(intervals: &[Histogram<u64>]) -> Histogram<u64> {
+    let mut all = histogram();
+    for interval in intervals {
+        // Both have the same bounds, so nothing can be out of range.
+        let _ = all.add(interval);
+    }
+    all
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! `run` runs one load on the node that sends. Its model decides how requests leave:
 //! - `closed` sends the next request when a reply arrives, with a fixed number in flight;
 //! - `open` sends at given times, without waiting for replies; so does a `ramp`, at a changing rate.
-//!   `search` and `curve` are series of open trials;
+//!   `search` and `curve` measure the `saturation`, and then run a series of open trials below it;
 //! - `flood` sends one way, as fast as the connection takes it.
 //!
 //! A request is a message of the runtime, or else it goes through a client (`requests`).
@@ -12,7 +12,6 @@ mod closed;
 mod cost;
 mod curve;
 mod error;
-mod estimate;
 mod flood;
 mod intervals;
 mod meter;
@@ -22,16 +21,14 @@ mod open_messages;
 mod operations;
 mod pacing;
 mod payload;
-mod reference;
 mod requests;
 mod run;
+mod saturation;
 mod schedule;
 mod search;
 mod slices;
 mod source;
-mod staircase;
-#[cfg(test)]
-mod staircase_tests;
+mod tail;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -40,5 +37,6 @@ pub(crate) use meter::Meter;
 pub use nodes::merge_nodes;
 pub(crate) use requests::{RequestNumbers, Requester};
 pub(crate) use run::run;
+pub(crate) use saturation::time_for_search;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};

@@ -1,7 +1,8 @@
 //! The figures of a load that several nodes have sent at the same time.
 
 use regatta_scenario::document::{
-    Failures, Figures, Hindrances, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
+    Failures, Figures, Hindrances, Interval, P95_US, Percentiles, merge, read_log, read_lost, write_log,
+    write_lost,
 };
 
 /// The figures of all nodes together. Response times are merged as histograms, since percentiles cannot be averaged. Each node
@@ -38,7 +39,7 @@ pub fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, String> {
     let mut hindrances = Hindrances::default();
     nodes.iter().for_each(|node| hindrances.add_all(&Hindrances::read(&node.log)));
 
-    let all = Figures {
+    let mut all = Figures {
         requests: count(|of| of.requests),
         replies,
         errors: count(|of| of.errors),
@@ -63,6 +64,7 @@ pub fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, String> {
         ..nodes[0].clone()
     };
     let lost = all.lost();
+    all.set(P95_US, Percentiles::at(&times, lost, 950));
     Ok(all.with_times(Percentiles::of(&times, lost)))
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use regatta::Pid;
 use regatta_scenario::document::Percentiles;
-use regatta_scenario::model::Load;
+use regatta_scenario::model::{INTERVALS_MAX, Load};
 use regatta_scenario::random::Random;
 
 use super::cost::Reading;
@@ -23,12 +23,15 @@ use super::payload::Sizes;
 use super::requests::{self, Requester};
 use super::schedule::{self, Rates};
 use super::source::{self, Source};
+use super::tail::Tail;
 use super::trial::Trial;
 
-/// From this lateness on, a request was sent late.
+/// A request that leaves at most this long after it was due is in time, however fast the service is.
 const LATE: Duration = Duration::from_millis(1);
-/// The share of requests that may be late: half of what a p99 leaves out.
-const LATE_SHARE_MAX: f64 = 0.005;
+/// The share of a response time that may be the generator's delay.
+const LATE_SHARE_MAX: f64 = 0.1;
+/// The quantiles of the response times that a late generator must not spoil.
+const QUANTILES: [f64; 3] = [0.5, 0.9, 0.99];
 /// How long requests that wait for a full connection may still be sent after the last was due.
 const SEND_WITHIN: Duration = Duration::from_secs(2);
 /// The time that the collectors have to start.
@@ -47,6 +50,8 @@ pub(super) struct Offer {
     pub(super) length: Duration,
     /// The seed of the times and sizes of the first node that sends.
     pub(super) seed: u64,
+    /// The most intervals of the measured time that get a histogram each.
+    pub(super) intervals_max: u32,
 }
 
 impl Offer {
@@ -58,7 +63,13 @@ impl Offer {
     /// As [`new`](Self::new), at a rate that changes.
     pub(super) fn changing(load: &Load, rates: Rates) -> Self {
         let seed = Random::apart(1, &load.id).next_u64();
-        Self { rates, warmup: load.warmup, length: load.length_at(rates.mean()), seed }
+        Self {
+            rates,
+            warmup: load.warmup,
+            length: load.length_at(rates.mean()),
+            seed,
+            intervals_max: INTERVALS_MAX,
+        }
     }
 }
 
@@ -102,6 +113,8 @@ pub(super) struct Answers {
     pub(super) trial: Trial,
     /// The times since the requests were actually sent.
     service: Histogram<u64>,
+    /// The least response time so far. Every answer comes that much later than its request, however low the rate is.
+    quickest: Duration,
 }
 
 impl Answers {
@@ -122,8 +135,12 @@ impl Answers {
         if schedule.is_measured(index) {
             let at = Duration::from_nanos(now.saturating_sub(schedule.warm));
             trial.figures.replies += 1;
-            trial.elapsed = trial.elapsed.max(at);
             trial.times.record(at, took);
+
+            self.quickest = self.quickest.min(Duration::from_nanos(took));
+            let since_first_possible = at.saturating_sub(self.quickest);
+            trial.elapsed = trial.elapsed.max(since_first_possible);
+            trial.tail.replies_in_window += u64::from(since_first_possible <= trial.tail.window);
             self.service.saturating_record(now.saturating_sub(sent_at).max(1));
         }
     }
@@ -179,18 +196,22 @@ pub(super) async fn run(
         meter: from.meter.clone(),
         time: Time::of(from, LEAD + stagger),
     });
-    let trial = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
-    let empty = Answers { trial, service: histogram() };
+    let trial = Trial {
+        times: IntervalHistograms::at_most(offer.intervals_max, offer.length),
+        tail: Tail { window: offer.length, ..Tail::default() },
+        ..Trial::new(load, 0)
+    };
+    let empty = Answers { trial, service: histogram(), quickest: Duration::MAX };
 
     let reading = Reading::now(from);
-    let Sent { answers: Answers { mut trial, service }, late, delays } = match to {
+    let Sent { answers: Answers { mut trial, service, .. }, late, delays } = match to {
         Target::Process(to) => {
             let sizes = Sizes::of(load, seed);
             open_messages::send(from, *to, load.senders, sizes, &schedule, &empty, before_each).await?
         }
         Target::Client(client) => requests::open::send(from, client, &schedule, &empty, before_each).await?,
     };
-    reading.since(from, 2 * trial.handled, &mut trial.figures);
+    reading.since(load, from, 2 * trial.handled, &mut trial.figures);
     trial.elapsed = trial.elapsed.max(offer.length);
 
     for (due, sent_at) in schedule.due.iter().zip(&schedule.sent_at) {
@@ -199,26 +220,46 @@ pub(super) async fn run(
         }
     }
 
-    let on_time = late.count_between(0, LATE.as_nanos() as u64);
-    trial.late_share = (late.len() - on_time) as f64 / late.len().max(1) as f64;
-    let late = Percentiles::from(&delays.unwrap_or(late));
+    let delays = Percentiles::from(delays.as_ref().unwrap_or(&late));
+    trial.late = Some(late);
     let figures = &mut trial.figures;
     figures.requests = requests;
     figures.errors = requests.saturating_sub(figures.replies);
     figures.offered_rate = requests as f64 / offer.length.as_secs_f64().max(f64::MIN_POSITIVE);
     figures.service_p99_us = Percentiles::of(&service, figures.errors).p99_us;
-    (figures.send_delay_p99_us, figures.send_delay_max_us) = (late.p99_us, late.max_us);
+    (figures.send_delay_p99_us, figures.send_delay_max_us) = (delays.p99_us, delays.max_us);
     Ok(trial.finish())
 }
 
-/// Checks that the generator was in time. If it was late, the trial measured the generator's own stall.
+/// Checks that the generator's delays are small beside the response times. Otherwise the trial has measured the generator.
 ///
 /// # Errors
-/// [`LoadError::Late`] if it was not.
+/// [`LoadError::Late`] if they are not.
 pub(super) fn punctual(trial: &Trial) -> Result<(), LoadError> {
-    if trial.late_share <= LATE_SHARE_MAX {
-        return Ok(());
+    for quantile in QUANTILES {
+        let response = Duration::from_nanos(trial.whole.value_at_quantile(quantile));
+        let allowed = response.mul_f64(LATE_SHARE_MAX).max(LATE);
+        let share = share_later_than(trial, allowed);
+        // Late requests may take half of the places above the quantile.
+        if share > (1.0 - quantile) / 2.0 {
+            let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us / 1e6);
+            return Err(LoadError::Late { share, allowed, worst });
+        }
     }
-    let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us / 1e6);
-    Err(LoadError::Late { share: trial.late_share, worst })
+    Ok(())
+}
+
+/// Counts the late requests as a hindrance, if they are enough to show in the p99.
+pub(super) fn note_lateness(trial: &mut Trial) {
+    let share = share_later_than(trial, LATE);
+    if share > (1.0 - QUANTILES[2]) / 2.0 {
+        let count = share * trial.late.as_ref().map_or(0, Histogram::len) as f64;
+        trial.hindrances.add_many("a request left more than 1 ms late", count.round() as u64);
+    }
+}
+
+fn share_later_than(trial: &Trial, delay: Duration) -> f64 {
+    let Some(late) = &trial.late else { return 0.0 };
+    let in_time = late.count_between(0, delay.as_nanos() as u64);
+    (late.len() - in_time) as f64 / late.len().max(1) as f64
 }

@@ -12,7 +12,6 @@ use super::requests::{self, Requester};
 use super::schedule::Rates;
 use super::slices::Slices;
 use super::source::Source;
-use super::staircase::Enough;
 use super::trial::best;
 use super::{closed, curve, flood, operations, search};
 use crate::behaviour::Tally;
@@ -51,9 +50,9 @@ pub(crate) async fn run(
             best(load, &trials)
         }
         LoadModel::Closed(_) | LoadModel::Search { .. } => {
-            search::run(load, from, &target()?, Enough::ANSWER).await
+            search::run(load, from, &target()?, from.time_for_search).await
         }
-        LoadModel::Curve { .. } => curve::run(load, from, &target()?).await,
+        LoadModel::Curve { .. } => curve::run(load, from, &target()?, from.time_for_search).await,
         LoadModel::Flood => {
             let uncounted = "the receiver counts nothing; use a process of the scenario";
             flood::run(load, from, receiver()?, tally.ok_or(LoadError::NoPeer(uncounted))?).await
@@ -68,7 +67,8 @@ pub(crate) async fn run(
 
 /// One open trial at the rates that the file gives.
 async fn offered(load: &Load, from: &Source, to: &Target, rates: Rates) -> Result<Figures, LoadError> {
-    let trial = open::run(load, from, to, Offer::changing(load, rates), |_| {}).await?;
+    let mut trial = open::run(load, from, to, Offer::changing(load, rates), |_| {}).await?;
     open::punctual(&trial)?;
+    open::note_lateness(&mut trial);
     trial.report(load, &[])
 }

@@ -33,6 +33,8 @@ pub(crate) struct Source {
     pub(crate) meter: Option<Arc<Meter>>,
     /// The clock of the simulation, if the node is in one.
     pub(crate) virtual_clock: Option<Arc<dyn Clock>>,
+    /// How long a search over rates may take.
+    pub(crate) time_for_search: Duration,
 }
 
 impl Source {

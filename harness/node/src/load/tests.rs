@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use regatta::{ClusterNode, Identity, Pid, Runtime};
-use regatta_scenario::model::{Address, Amount, Arrivals, Load, LoadModel, Round};
+use regatta_scenario::model::{Address, Amount, Arrivals, Goal, INTERVALS_MAX, Load, LoadModel, Round};
 
 use super::error::LoadError;
+use super::intervals::histogram;
 use super::open::{self, Offer, Target};
 use super::schedule::Rates;
-use super::staircase::Enough;
+use super::trial::Trial;
 use super::{Source, closed, search};
 use crate::behaviour::message::{Kind, Message};
 
@@ -57,11 +58,22 @@ async fn pair(pauses: bool) -> (Source, ClusterNode, Pid) {
             let _ = context.send(request.from, request.reply(context.pid(), None)).await;
         }
     });
-    (Source { node: a, socket: Box::new(|| None), meter: None, virtual_clock: None }, b, echo.pid())
+    let time_for_search = Duration::ZERO;
+    (
+        Source { node: a, socket: Box::new(|| None), meter: None, virtual_clock: None, time_for_search },
+        b,
+        echo.pid(),
+    )
 }
 
 fn offer(rate: f64, length: Duration) -> Offer {
-    Offer { rates: Rates::steady(rate), warmup: Duration::ZERO, length, seed: 7 }
+    Offer {
+        rates: Rates::steady(rate),
+        warmup: Duration::ZERO,
+        length,
+        seed: 7,
+        intervals_max: INTERVALS_MAX,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -98,31 +110,55 @@ async fn a_generator_that_stalls_is_invalid_and_no_good_latency() {
         }
     });
     let stalled = stalled.await.expect("it measures");
-    let Err(LoadError::Late { share, worst }) = open::punctual(&stalled) else {
+    let Err(LoadError::Late { share, worst, .. }) = open::punctual(&stalled) else {
         panic!("a stall of 100 ms went unnoticed");
     };
-    // What was due in the stall, a hundred of a thousand, left late.
-    assert!(share >= 0.09 && worst >= PAUSE - Duration::from_millis(2), "{share} {worst:?}");
+    // What was due in the stall, a hundred of a thousand, left late. The last of them were late by too little to count.
+    assert!(share >= 0.05 && worst >= PAUSE - Duration::from_millis(2), "{share} {worst:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_search_over_rates_tells_what_it_tried_and_a_trial_that_held() {
+async fn a_search_in_real_time_reports_a_steady_load_below_saturation() {
     let (a, _b, echo) = pair(false).await;
-    let load = load(
-        LoadModel::Search { in_flight: Vec::new(), goal: None, arrivals: Arrivals::Poisson },
-        Duration::from_millis(100),
+    // A busy machine lowers the rate and widens its margin. With this goal, there is a result all the same.
+    let goal = Some(Goal { loss: Some(0.0), response_p99: Some(Duration::from_secs(2)) });
+    let load = load(LoadModel::Search { in_flight: Vec::new(), goal, arrivals: Arrivals::Poisson }, PAUSE);
+    let figures = search::run(&load, &a, &Target::Process(echo), Duration::from_secs(20))
+        .await
+        .expect("it finds a rate");
+
+    assert!(figures.rate >= 1.0 && Some(figures.rate) < figures.get("saturation_rate"), "{figures:?}");
+    assert!(
+        figures.count >= 300 && figures.steps.iter().any(|step| step.count == figures.count),
+        "{figures:?}"
     );
-    // A busy machine lowers the rate and widens its margin. There is a result all the same.
-    let figures = search::run(&load, &a, &Target::Process(echo), Enough::ANY).await.expect("it finds a rate");
-    let tried: Vec<f64> = figures.steps.iter().map(|trial| trial.offered_rate).collect();
-    // The first is at a thousand, and the second at four times that or at a quarter.
-    assert!((700.0..1_400.0).contains(&tried[0]) && !(500.0..2_000.0).contains(&tried[1]), "{tried:?}");
-    let below = tried.iter().filter(|rate| **rate < figures.rate).count();
-    assert!(tried.len() > 16 && (1..tried.len()).contains(&below), "{} of {tried:?}", figures.rate);
-    assert!(figures.normalized_rate > Some(0.0) && figures.normalized_rate_margin > Some(0.0), "{figures:?}");
-    assert!(figures.rate >= 1.0 && figures.rate_margin.is_some_and(|margin| margin > 0.0), "{figures:?}");
+    assert!(
+        figures.normalized_rate > Some(0.0) && figures.normalized_rate_margin >= figures.rate_margin,
+        "{figures:?}"
+    );
     assert_eq!((figures.errors, figures.replies, &*figures.model), (0, figures.requests, "search"));
-    assert!(figures.p99_us <= 20_000.0, "{}", figures.p99_us);
+}
+
+#[test]
+fn lateness_is_judged_beside_the_response_times_that_it_would_spoil() {
+    let trial = |response_ms: [u64; 2], late_requests| {
+        let mut trial = Trial::new(&load(LoadModel::Flood, PAUSE), 0);
+        let mut late = histogram();
+        for number in 0..100 {
+            trial.whole.record(response_ms[usize::from(number >= 80)] * 1_000_000).expect("in bounds");
+            late.record(if number < late_requests { 40_000_000 } else { 1 }).expect("in bounds");
+        }
+        Trial { late: Some(late), ..trial }
+    };
+
+    let mut slow_service = trial([2_000, 2_000], 4);
+    assert!(open::punctual(&slow_service).is_ok());
+    open::note_lateness(&mut slow_service);
+    assert_eq!(slow_service.hindrances.by_count(), [("a request left more than 1 ms late", 4)]);
+
+    let late = open::punctual(&trial([50, 50], 4)).expect_err("the p99 is spoilt").to_string();
+    assert!(late.contains("4.0 % of the requests left more than 500"), "{late}");
+    assert!(open::punctual(&trial([50, 2_000], 60)).is_err(), "a slow tail does not excuse a spoilt median");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

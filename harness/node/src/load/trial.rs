@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{Failures, Figures, Hindrances, Percentiles};
+use regatta_scenario::document::{Failures, Figures, Hindrances, P95_US, Percentiles};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
+use super::tail::Tail;
+use crate::http::CLIENT_LIMITS;
 
 /// One measurement.
 #[derive(Debug, Clone)]
@@ -29,10 +31,10 @@ pub(super) struct Trial {
     pub(super) hindrances: Hindrances,
     /// Replies of the whole time, warm-up included: what costs are divided by.
     pub(super) handled: u64,
-    /// Of an open load: the share of requests that the generator sent late.
-    pub(super) late_share: f64,
-    /// Of an open load through a client: by how much its response times would grow in its whole length, at the pace that they had.
-    pub(super) growth: Option<Duration>,
+    /// Of an open load: how late the generator was with each request, in nanoseconds.
+    pub(super) late: Option<Histogram<u64>>,
+    /// What [`finish`](Self::finish) needs to take idle time off `elapsed`.
+    pub(super) tail: Tail,
 }
 
 impl Trial {
@@ -51,8 +53,8 @@ impl Trial {
             failures: Failures::default(),
             hindrances: Hindrances::default(),
             handled: 0,
-            late_share: 0.0,
-            growth: None,
+            late: None,
+            tail: Tail::default(),
         }
     }
 
@@ -61,6 +63,7 @@ impl Trial {
         self.count(other);
         self.elapsed = self.elapsed.max(other.elapsed);
         self.times.add(&other.times);
+        self.tail.add(&other.tail);
     }
 
     /// Adds what was measured after this.
@@ -83,11 +86,13 @@ impl Trial {
     /// Computes rate and percentiles.
     pub(super) fn finish(mut self) -> Self {
         self.whole = self.times.whole();
+        self.elapsed = self.tail.shorten(self.elapsed, self.figures.replies);
         if !self.elapsed.is_zero() {
             self.figures.rate = self.figures.replies as f64 / self.elapsed.as_secs_f64();
         }
         let times = Percentiles::of(&self.whole, self.figures.errors);
         self.figures = self.figures.with_times(times);
+        self.figures.set(P95_US, Percentiles::at(&self.whole, self.figures.errors, 950));
         self
     }
 
@@ -104,15 +109,27 @@ impl Trial {
     /// The figures with the interval log, and with all trials as steps if there are several.
     ///
     /// # Errors
-    /// There was no reply.
+    /// There was no reply, or the client was at its limits.
     pub(super) fn report(&self, load: &Load, trials: &[Self]) -> Result<Figures, LoadError> {
+        self.check_client()?;
         if self.figures.replies == 0 {
             return Err(self.why_nothing());
         }
         let steps = if trials.len() > 1 { trials } else { &[] };
         let steps = steps.iter().map(|trial| trial.figures.clone()).collect();
-        let log = self.times.log(&load.id) + &self.failures.log() + &self.hindrances.log();
+        let log =
+            self.times.log(&load.id) + &self.failures.log() + &self.hindrances.log() + &self.figures.log;
         Ok(Figures { log, steps, ..self.figures.clone() })
+    }
+
+    /// Checks that no request has failed for a lack of ports or files. Such a loss is not the service's.
+    pub(super) fn check_client(&self) -> Result<(), LoadError> {
+        for (kind, count) in self.failures.by_count() {
+            if let Some(limit) = CLIENT_LIMITS.into_iter().find(|limit| kind.contains(limit)) {
+                return Err(LoadError::ClientLimit { count, limit });
+            }
+        }
+        Ok(())
     }
 
     /// The error of a trial without a reply.
@@ -185,6 +202,11 @@ impl Measurement {
         self.trial.elapsed = now - *self.first.get_or_insert(started);
         self.trial.figures.replies += 1;
         self.trial.times.record(now.saturating_duration_since(self.warm), took);
+        match self.end {
+            Some(end) if now <= end => self.trial.tail.replies_in_window += 1,
+            Some(end) => self.trial.tail.busy += now - end,
+            None => {}
+        }
     }
 
     /// Records a round that got no reply, or could not be sent. One of the warm-up counts too, because no other round takes
@@ -198,6 +220,13 @@ impl Measurement {
     pub(super) fn end(mut self) -> Trial {
         let figures = &mut self.trial.figures;
         figures.requests = figures.replies + figures.errors;
+
+        if let Some(end) = self.end {
+            let tail = &mut self.trial.tail;
+            tail.window = end.saturating_duration_since(self.first.unwrap_or(self.warm));
+            tail.places = figures.in_flight.max(1);
+            tail.busy += tail.window * tail.places as u32;
+        }
 
         // A sender whose rounds are all lost stops early. Its rate is over the time that it was to send, or has waited.
         if figures.errors > 0 && figures.replies < self.replies_max {

@@ -61,8 +61,8 @@ pub enum ContainerChange {
 pub struct RunUsage {
     /// What the programs of each node have used.
     pub nodes: BTreeMap<NodeIndex, Usage>,
-    /// What it took to carry their packets.
-    pub switch: SwitchUsage,
+    /// What it took to carry their packets, if a switch does that.
+    pub switch: Option<SwitchUsage>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -18,6 +18,7 @@ mod running;
 mod sim;
 mod tasks;
 mod udp;
+mod usage;
 mod view;
 mod view_parts;
 

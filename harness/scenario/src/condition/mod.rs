@@ -55,7 +55,7 @@ use expression::Expression;
 use thiserror::Error;
 
 use crate::diagnostic::Problem;
-use crate::document::FIGURES;
+use crate::document::FigureInfo;
 
 pub use check::Ids;
 pub use explain::{Explanation, LINES_MAX};
@@ -95,7 +95,7 @@ impl ConditionError {
 
     /// Whether what is not there is a figure of a load, which it has only once it has ended.
     pub(crate) fn lacks_figure(&self) -> bool {
-        matches!(&self.0, NoValue::Missing(name) if FIGURES.iter().any(|figure| figure.name == name))
+        matches!(&self.0, NoValue::Missing(name) if FigureInfo::all().any(|figure| figure.name == name))
     }
 
     /// The mistake in the condition; `None` if it only reads something that is not there yet.

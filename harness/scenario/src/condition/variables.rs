@@ -12,7 +12,7 @@
 use std::sync::{Arc, LazyLock};
 
 use super::shape::{Named, Record, Shape, Texts, Words};
-use crate::document::FIGURES;
+use crate::document::FigureInfo;
 
 /// The fields of an element of the variable `name`; empty if there is no such variable.
 #[must_use]
@@ -118,7 +118,7 @@ fn fault() -> Shape {
 }
 
 fn load() -> Shape {
-    let figures = FIGURES.iter().map(|figure| {
+    let figures = FigureInfo::all().map(|figure| {
         let number = if LOAD_COUNTS.contains(&figure.name) { Shape::Number } else { Shape::Double };
         (figure.name, if figure.is_always_known { number } else { number.or(&Shape::Null) })
     });

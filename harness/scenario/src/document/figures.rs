@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::format::Earlier;
 use super::lost::{self, Figure};
@@ -11,6 +10,8 @@ use super::{Failures, Percentiles, merge, read_log};
 
 /// The figures of a load, as conditions, reports and gates see them. Times are in microseconds, rates a second. A time that
 /// falls on a request without a reply is lost.
+///
+/// A field that was not measured is 0. [`get`](Self::get) tells that apart from a measured 0, and has further figures.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
@@ -29,7 +30,7 @@ pub struct Figures {
     pub out_of_order: u64,
     /// Messages in flight during the measurement; of a search, the number with the highest rate.
     pub in_flight: u64,
-    /// Replies a second; of a flood, messages a second; of a search over rates, the highest rate that holds.
+    /// Replies a second; of a flood, messages a second; of a search over rates, the rate that has held its goal.
     pub rate: f64,
     /// Scheduled requests a second; 0 for loads that send when a reply arrives.
     pub offered_rate: f64,
@@ -95,7 +96,8 @@ pub struct Figures {
     pub log: String,
     /// Of a curve: the index in `steps` of the knee, which has the highest ratio of throughput to response time.
     pub knee: Option<usize>,
-    /// The figures for each number in flight, or rate, that was tried; without logs.
+    /// The figures for each number in flight, or rate, that was tried; without interval logs.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::FiguresJson>"))]
     pub steps: Vec<Figures>,
 }
 
@@ -111,11 +113,10 @@ impl Figures {
         }
     }
 
-    /// Every figure that is a number, by its name.
+    /// Every figure that is a number and was measured, by its name.
     #[must_use]
     pub fn numbers(&self) -> BTreeMap<String, f64> {
-        let Ok(Value::Object(fields)) = serde_json::to_value(self) else { return BTreeMap::new() };
-        let numbers = fields.into_iter().filter(|(name, _)| name != "knee");
+        let numbers = self.values().into_iter().filter(|(name, _)| name != "knee");
         numbers.filter_map(|(name, value)| Some((name, Figure::deserialize(value).ok()?.0))).collect()
     }
 
@@ -183,7 +184,8 @@ impl Figures {
         figures.each("/steps", Self::upgrade);
 
         // Up to version 2, times left lost requests out.
-        if figures.get("/errors").as_u64().is_some_and(|errors| errors > 0)
+        if figures.version() <= 2
+            && figures.get("/errors").as_u64().is_some_and(|errors| errors > 0)
             && let Ok(stored) = Self::deserialize(figures.get(""))
         {
             figures.set("", serde_json::json!(stored.counting_lost()));
@@ -194,7 +196,7 @@ impl Figures {
 /// A figure that conditions, gates and reports can name.
 #[derive(Debug, Clone, Copy)]
 pub struct FigureInfo {
-    /// Its field in [`Figures`].
+    /// Its name, which is also that of its field in [`Figures`] if it has one.
     pub name: &'static str,
     /// Its name in tables, with the unit.
     pub title: &'static str,
@@ -205,6 +207,14 @@ pub struct FigureInfo {
 }
 
 impl FigureInfo {
+    /// Every figure that conditions, gates and reports can name: [`FIGURES`], and those without a field in [`Figures`].
+    pub fn all() -> impl Iterator<Item = &'static Self> + Clone {
+        FIGURES.iter().flat_map(|figure| {
+            let followers = WITHOUT_FIELD.iter().filter(|(after, _)| *after == figure.name);
+            std::iter::once(figure).chain(followers.map(|(_, follower)| follower))
+        })
+    }
+
     /// Whether it is a cost per message, or memory.
     #[must_use]
     pub fn is_cost(&self) -> bool {
@@ -221,30 +231,42 @@ const fn figure(
     FigureInfo { name, title, higher_is_better, is_always_known }
 }
 
-/// Every figure that conditions, gates and reports can name.
+/// The name of the 95th percentile of the response times.
+pub const P95_US: &str = "p95_us";
+/// The name of the most replies a second that a service gives, whatever its response times. Searches over rates and curves
+/// have this figure.
+pub const SATURATION_RATE: &str = "saturation_rate";
+
+/// Each figure without a field, after the figure that it follows in tables.
+const WITHOUT_FIELD: [(&str, FigureInfo); 2] = [
+    ("rate_margin", figure(SATURATION_RATE, "saturation, /s", Some(true), false)),
+    ("p90_us", figure(P95_US, "p95, µs", Some(false), false)),
+];
+
+/// The figures that have a field in [`Figures`], and that conditions, gates and reports can name.
 pub const FIGURES: [FigureInfo; 22] = [
     figure("requests", "requests", None, true),
     figure("replies", "replies", None, true),
     figure("errors", "errors", None, true),
-    figure("out_of_order", "out of order", None, true),
+    figure("out_of_order", "out of order", None, false),
     figure("in_flight", "in flight", None, true),
     figure("rate", "rate, /s", Some(true), true),
     figure("rate_margin", "rate margin", None, false),
     figure("normalized_rate", "normalized rate", Some(true), false),
     figure("normalized_rate_margin", "normalized rate margin", None, false),
-    figure("mean_us", "mean, µs", Some(false), true),
-    figure("p50_us", "p50, µs", Some(false), true),
-    figure("p90_us", "p90, µs", Some(false), true),
-    figure("p99_us", "p99, µs", Some(false), true),
-    figure("p999_us", "p99.9, µs", Some(false), true),
-    figure("max_us", "max, µs", None, true),
-    figure("cpu_us_per_message", "processor time, µs", Some(false), true),
-    figure("context_switches_per_message", "context switches", Some(false), true),
-    figure("datagrams_per_message", "datagrams", Some(false), true),
+    figure("mean_us", "mean, µs", Some(false), false),
+    figure("p50_us", "p50, µs", Some(false), false),
+    figure("p90_us", "p90, µs", Some(false), false),
+    figure("p99_us", "p99, µs", Some(false), false),
+    figure("p999_us", "p99.9, µs", Some(false), false),
+    figure("max_us", "max, µs", None, false),
+    figure("cpu_us_per_message", "processor time, µs", Some(false), false),
+    figure("context_switches_per_message", "context switches", Some(false), false),
+    figure("datagrams_per_message", "datagrams", Some(false), false),
     figure("bytes_per_message", "bytes", Some(false), false),
     figure("socket_calls_per_message", "socket calls", Some(false), false),
     figure("allocations_per_message", "allocations", Some(false), false),
-    figure("rss_peak_mib", "peak memory, MiB", Some(false), true),
+    figure("rss_peak_mib", "peak memory, MiB", Some(false), false),
 ];
 
 #[cfg(test)]
@@ -252,7 +274,7 @@ mod tests {
     use std::time::Duration;
 
     use hdrhistogram::Histogram;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::super::{FORMAT, write_log};
     use super::*;

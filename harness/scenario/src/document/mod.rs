@@ -4,6 +4,7 @@ mod detection;
 pub mod explore;
 mod failures;
 mod figures;
+mod figures_json;
 pub mod format;
 mod hindrances;
 pub mod live;
@@ -24,13 +25,16 @@ use serde::{Deserialize, Serialize};
 
 pub use detection::Detection;
 pub use failures::Failures;
-pub use figures::{FIGURES, FigureInfo, Figures};
+pub use figures::{FIGURES, FigureInfo, Figures, P95_US, SATURATION_RATE};
+pub use figures_json::FiguresJson;
 pub use hindrances::Hindrances;
 pub use machine::{Machine, RUSTC, revision};
 pub use margin::{MARGINS, interval_ends};
 pub use outcome::{Finding, Outcome};
 pub use processes::{ProcessExit, ProcessWait};
-pub use response_times::{Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost};
+pub use response_times::{
+    Interval, Percentiles, merge, read_log, read_lost, time_text, write_log, write_lost,
+};
 pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 pub use usage::NodeUsage;
@@ -40,7 +44,7 @@ use format::Format;
 use crate::vocabulary::Vocabulary;
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.run/3";
+pub const SCHEMA: &str = "regatta.run/4";
 
 /// Reads a [`RunDocument`] of this version or an earlier one.
 pub const FORMAT: Format =
@@ -100,6 +104,8 @@ pub struct ScenarioResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// What loads measured, by id.
+    #[serde(with = "figures_json::by_load")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, FiguresJson>"))]
     pub figures: BTreeMap<String, Figures>,
     /// Failure-detector quality.
     pub detection: Detection,

@@ -51,14 +51,7 @@ impl Percentiles {
     #[must_use]
     pub fn of(times: &Histogram<u64>, lost: u64) -> Self {
         let count = times.len();
-        let at = |thousandths: u16| {
-            let quantile = match lost {
-                0 => f64::from(thousandths) / 1e3,
-                // Half a rank lower, because the histogram rounds up.
-                _ => (rank(thousandths, count, lost) as f64 - 0.5) / count.max(1) as f64,
-            };
-            times.value_at_quantile(quantile) as f64 / 1e3
-        };
+        let at = |thousandths| Self::at(times, lost, thousandths);
 
         let answered = Self {
             count,
@@ -70,6 +63,19 @@ impl Percentiles {
             max_us: times.max() as f64 / 1e3,
         };
         answered.with_lost(lost)
+    }
+
+    /// One percentile of such requests, in microseconds: the 95th for 950 `thousandths`.
+    #[must_use]
+    pub fn at(times: &Histogram<u64>, lost: u64, thousandths: u16) -> f64 {
+        let rank = rank(thousandths, times.len(), lost);
+        let quantile = match lost {
+            0 => f64::from(thousandths) / 1e3,
+            _ if rank > u128::from(times.len()) => return LOST,
+            // Half a rank lower, because the histogram rounds up.
+            _ => (rank as f64 - 0.5) / times.len() as f64,
+        };
+        times.value_at_quantile(quantile) as f64 / 1e3
     }
 
     /// Marks the times that fall on one of `lost` further requests. The other times stay, so they are lower bounds
@@ -96,6 +102,20 @@ impl Percentiles {
 impl From<&Histogram<u64>> for Percentiles {
     fn from(times: &Histogram<u64>) -> Self {
         Self::of(times, 0)
+    }
+}
+
+/// A time in microseconds as reports show it, with at least three digits: `54.0 µs`, `2101 µs`, `641 ms`; or `lost`.
+#[must_use]
+pub fn time_text(us: f64) -> String {
+    match us {
+        LOST => lost::WORD.to_owned(),
+        ..10.0 => format!("{us:.2} µs"),
+        ..1e3 => format!("{us:.1} µs"),
+        ..1e4 => format!("{us:.0} µs"),
+        ..1e5 => format!("{:.1} ms", us / 1e3),
+        ..1e7 => format!("{:.0} ms", us / 1e3),
+        _ => format!("{:.1} s", us / 1e6),
     }
 }
 
@@ -219,6 +239,12 @@ mod tests {
         assert_eq!(times(98, 2), [50.0, 90.0, LOST, LOST, LOST]);
         assert_eq!(times(50, 50), [50.0, LOST, LOST, LOST, LOST]);
         assert_eq!(times(0, 1), [LOST; 5]);
+    }
+
+    #[test]
+    fn a_time_is_shown_in_a_unit_that_fits() {
+        let shown = [4.691, 54.0, 2_101.0, 20_480.0, 641_200.0, 12_340_000.0, LOST].map(time_text);
+        assert_eq!(shown, ["4.69 µs", "54.0 µs", "2101 µs", "20.5 ms", "641 ms", "12.3 s", "lost"]);
     }
 
     #[test]

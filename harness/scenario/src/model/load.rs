@@ -168,9 +168,9 @@ pub enum LoadModel {
         /// How the times of a search over rates are spread.
         arrivals: Arrivals,
     },
-    /// Latency over rate: finds saturation, then measures at 10 to 100 % of it.
+    /// Latency over rate: finds the saturation throughput, then measures at 10 to 100 % of it.
     Curve {
-        /// What must hold at saturation.
+        /// What must hold at the step whose figures are those of the load.
         goal: Option<Goal>,
         /// How the times are spread.
         arrivals: Arrivals,
@@ -271,7 +271,7 @@ words! {
 pub struct Gate {
     /// The load that gives the figure.
     pub load: String,
-    /// The figure, such as `rate` or `datagrams_per_message`.
+    /// The figure, such as `rate`, or `web.memory_mib` for the node or group `web`.
     pub figure: String,
     /// The bound.
     pub rule: GateRule,

@@ -12,6 +12,7 @@ mod dilate;
 mod expect;
 mod fault;
 mod load;
+mod measured;
 mod nemesis;
 mod program;
 mod requests;
@@ -30,6 +31,7 @@ pub use load::{
     AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
+pub use measured::NodeFigure;
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use program::{
     CommandLine, JEPSEN, NodeFact, NodeList, PROGRAM_BEHAVIOUR, Piece, Probe, ProbeKind, Program,

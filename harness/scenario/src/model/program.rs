@@ -17,6 +17,8 @@ pub const READY_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
 /// A process that is an operating system's program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
+    /// The command that builds it, in the folder of the project: a program and its arguments. Empty if there is none.
+    pub build: Vec<String>,
     /// What runs at each start of its node.
     pub command: CommandLine,
     /// What is written before the node's first start, by its path in the node's data folder.
@@ -31,6 +33,17 @@ pub struct Program {
     pub stop_signal: StopSignal,
     /// Whether it is a client that prints its operations in Jepsen's format.
     pub prints_history: bool,
+}
+
+impl Program {
+    /// Whether its command, its set-up or its files name the folder of the project.
+    #[must_use]
+    pub fn uses_project(&self) -> bool {
+        let commands = || std::iter::once(&self.command).chain(&self.setup);
+        let named = commands().flat_map(|command| command.env.iter()).chain(&self.files);
+        let mut texts = commands().flat_map(|command| &command.arguments).chain(named.map(|(_, text)| text));
+        texts.any(Template::uses_project)
+    }
 }
 
 /// A command. No shell reads it.
@@ -81,6 +94,15 @@ pub struct RunCommand {
 /// A text with placeholders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Template(pub Vec<Piece>);
+
+impl Template {
+    fn uses_project(&self) -> bool {
+        self.0.iter().any(|piece| match piece {
+            Piece::List(list) => list.each.uses_project(),
+            piece => *piece == Piece::Project,
+        })
+    }
+}
 
 /// A part of a [`Template`].
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -56,6 +56,8 @@ pub struct HttpRequests {
     pub statuses: Vec<u16>,
     /// The most connections, if the file says so.
     pub connections: Option<u64>,
+    /// The environment variables for which the texts have a placeholder, such as `TOKEN` for `{{env.TOKEN}}`.
+    pub variables: Vec<String>,
 }
 
 /// The keys from 0 up to `count`, from which each request draws one.

@@ -358,7 +358,7 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
         (load("model = 'closed'") + "[[expect]]\nid = 'x'\nhistory = 'order'\n", "`order` cannot be judged"),
         (
             load("model = 'flood'") + "[[expect]]\nid = 'x'\nfinally = 'loads.l.p99_us < 5000'\n",
-            "`p99_us` of the load `l` is always 0",
+            "`p99_us` of the load `l` is always `null`",
         ),
         (gate("closed", "errors", "exact = true\nlevel = 'warn'"), "`level` has no effect"),
         ("[[expect]]\nid = 'x'\nhistory = 'order'\nuntil = 'a'\n".to_owned(), "`until` has no effect"),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use regatta_types::Words;
 use serde_json::json;
 
 use super::choice::Choice;
@@ -10,7 +11,8 @@ use super::fields::Fields;
 use super::limits::{IN_FLIGHT_MAX, SENDERS_MAX, SLICES_MAX, WEIGHT_MAX, WORK_SECONDS_MAX};
 use super::requests;
 use crate::model::{
-    AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round,
+    AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, NodeFigure, PAYLOAD_BYTES_DEFAULT,
+    Round,
 };
 
 /// What a load does once, and measures.
@@ -58,7 +60,7 @@ const MODELS: &[Choice<LoadModel>] = &[
         rate_end: f.rate("rate_end").required(),
         arrivals: f.word("arrivals").or_default(),
     }),
-    Choice::keys("curve", "response times at 10 to 100 % of the highest rate", |f, _| LoadModel::Curve {
+    Choice::keys("curve", "response times at 10 to 100 % of saturation", |f, _| LoadModel::Curve {
         goal: f.table("goal", goal).optional(),
         arrivals: f.word("arrivals").or_default(),
     }),
@@ -152,7 +154,7 @@ fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
             f.ignores("warmup", "a flood of `messages` counts them all");
         }
         (LoadModel::Search { .. }, Amount::Messages(_)) if load.model.is_open() => {
-            f.ignores("messages", "the trials of a search over rates end after a time");
+            f.ignores("messages", "the loads of a search over rates end after a time");
         }
         _ => {}
     }
@@ -206,8 +208,18 @@ pub(super) fn gate(f: &Fields<'_>) -> Gate {
         if !loads.contains(load) {
             return given.unknown("load", load, around(loads, load), None);
         }
-        if !Gate::figures().contains(&figure) {
-            return given.unknown("figure", figure, Gate::figures(), None);
+        let nodes = &given.context.names.nodes;
+        match figure.rsplit_once('.') {
+            Some((node, _)) if !nodes.contains_key(node) => {
+                return given.unknown("node", node, nodes.keys().map(String::as_str), None);
+            }
+            Some((_, figure)) if NodeFigure::from_name(figure).is_none() => {
+                return given.unknown("figure", figure, NodeFigure::ALL.iter().map(|it| it.name()), None);
+            }
+            None if !Gate::figures().contains(&figure) => {
+                return given.unknown("figure", figure, Gate::figures(), None);
+            }
+            _ => {}
         }
         Some((load.to_owned(), figure.to_owned()))
     });

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use super::choice::Choice;
 use super::fields::{Fields, Found, Given};
 use super::schema;
-use super::template::{Scope, built_in};
+use super::template::{Scope, built_in, placeholders};
 use crate::model::{
     CommandLine, JEPSEN, NodeList, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, RunCommand, Template,
 };
@@ -53,6 +53,7 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
         f.value("history", JEPSEN, &|| json!({ "const": JEPSEN }), |given| given.pick([JEPSEN].into_iter()));
 
     Program {
+        build: build(f),
         command: commands
             .command(f)
             .about("A program and its arguments, in place of a behaviour.")
@@ -135,6 +136,24 @@ impl<'a> Commands<'a> {
         let contains = f.value("contains", "leader", &plain_schema, |given| self.scope.template(given));
         contains.about("A text that the output or the body must have.").optional()
     }
+}
+
+fn build(f: &Fields<'_>) -> Vec<String> {
+    let schema = &|| json!({ "type": "array", "minItems": 1, "items": schema::text() });
+    let build = f.value("build", r#"["go", "build", "-o", "bin/server"]"#, schema, |given| {
+        let words = given.elements("a list of arguments")?.map(|word| Some(word.text()?.text.clone()));
+        let words: Vec<String> = words.collect::<Option<_>>()?;
+        if words.is_empty() {
+            given.report("this command is empty", "name a program, and then its arguments");
+        } else if words.iter().any(|word| placeholders(word).next().is_some()) {
+            given.report(
+                "`build` has no placeholders",
+                "it runs in the folder of the project, so use relative paths",
+            );
+        }
+        Some(words)
+    });
+    build.about("A command that builds the program, in the folder of the project.").or_default()
 }
 
 fn lists(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Arc<NodeList>)> {

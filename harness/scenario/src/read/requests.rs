@@ -7,6 +7,7 @@ use serde_json::json;
 use super::fields::Fields;
 use super::limits::{CONNECTIONS_MAX, KEYS_MAX};
 use super::schema;
+use super::template::placeholders;
 use crate::model::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Round};
 use crate::tree::Value;
 
@@ -68,6 +69,7 @@ fn http(f: &Fields<'_>) -> HttpRequests {
         body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
         statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
         connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
+        variables: Vec::new(),
     };
     if !f.is_right() || !f.has("path") {
         return http;
@@ -82,22 +84,39 @@ fn http(f: &Fields<'_>) -> HttpRequests {
     if http.path.contains('#') {
         f.warn("path", "`#` and what follows it are not sent", "write `%23` to send a `#`");
     }
+
+    let help =
+        format!("the placeholders are `{KEY_PLACEHOLDER}`, `{NUMBER_PLACEHOLDER}` and `{{{{env.NAME}}}}`");
+    let mut variables = Vec::new();
     for (key, text) in texts(&http) {
-        if let Some(word) = unknown_placeholder(text) {
-            let help = format!("the placeholders are `{KEY_PLACEHOLDER}` and `{NUMBER_PLACEHOLDER}`");
+        let mut unknown = None;
+        for (_, name) in placeholders(text) {
+            match name.strip_prefix("env.") {
+                Some(variable) => variables.push(variable.to_owned()),
+                None => unknown = Some(name),
+            }
+        }
+
+        if let Some(name) = unknown {
+            f.flaw(key, format!("a request has no placeholder `{{{{{name}}}}}`"), &help);
+        } else if let Some(word) = unknown_placeholder(text) {
+            // Single braces also occur in real requests, as in GraphQL.
             f.warn(key, format!("`{word}` is sent as it stands"), &help);
         }
     }
-    http
+    variables.sort_unstable();
+    variables.dedup();
+    HttpRequests { variables, ..http }
 }
 
-/// Reads `{{key}}` and `{{ key }}`, the notation of many other tools, as `{key}`.
+/// Reads `{{ name }}`, the notation of many other tools, as `{{name}}`, and `{{key}}` as `{key}`.
 fn single_braces(mut text: String) -> String {
+    let tight = text.replace("{{ ", "{{").replace(" }}", "}}");
+    for (_, name) in placeholders(&tight) {
+        text = text.replace(&["{{ ", name, " }}"].concat(), &["{{", name, "}}"].concat());
+    }
     for placeholder in [KEY_PLACEHOLDER, NUMBER_PLACEHOLDER] {
-        let name = placeholder.trim_matches(['{', '}']);
-        for doubled in [["{{", name, "}}"], ["{{ ", name, " }}"]] {
-            text = text.replace(&doubled.concat(), placeholder);
-        }
+        text = text.replace(&["{", placeholder, "}"].concat(), placeholder);
     }
     text
 }
@@ -202,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_mistyped_placeholder_gets_one_message_with_the_right_notation() {
-        for wrong in ["${key}", "{Key}"] {
+        for wrong in ["${key}", "{Key}", "{{Key}}", "{{web.ip}}", "{{ project }}"] {
             for key in ["path", "path = '/', body", "path = '/', headers.Id"] {
                 let help = help(&format!("{key} = '/{wrong}'"));
                 assert!(matches!(&help[..], [only] if only.contains("`{key}`")), "{key}, {wrong}: {help:?}");
@@ -229,6 +248,19 @@ mod tests {
             read(r#"path = '/{{key}}', headers.Id = '{{ number }}', body = '{"a":{"b":{key}},"c":{{key}}}'"#);
         let read: Vec<_> = texts(&http).map(|(_, text)| text.as_str()).collect();
         assert_eq!(read, ["/{key}", r#"{"a":{"b":{key}},"c":{key}}"#, "{number}"]);
+    }
+
+    #[test]
+    fn a_variable_is_noted_once_and_any_other_placeholder_is_refused() {
+        let http = read("path = '/{{env.A}}', headers.B = '{{ env.B }} {{env.A}}'");
+        assert_eq!(
+            (http.variables.join(" "), &*http.headers[0].1),
+            ("A B".to_owned(), "{{env.B}} {{env.A}}")
+        );
+
+        let refused =
+            load_str("f.toml", &file("path = '/{{ip}}'"), &Vocabulary::default()).expect_err("refused");
+        assert!(refused.to_string().contains("a request has no placeholder `{{ip}}`"), "{refused}");
     }
 
     #[test]

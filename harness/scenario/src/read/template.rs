@@ -87,7 +87,7 @@ pub(super) fn built_in(name: &str) -> Option<Piece> {
 }
 
 /// Where each placeholder begins, and its name.
-fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(super) fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(start, _)| {
         let rest = text[start..].strip_prefix("{{")?;
         let end = rest.find(|char: char| !char.is_ascii_alphanumeric() && !"_-.".contains(char))?;

@@ -167,7 +167,7 @@ fn schedule(load: &Load) -> Option<(f64, Duration)> {
 fn histograms(load: &Load, requests: f64) -> f64 {
     let length = match (&load.model, load.amount) {
         (LoadModel::Flood, _) => return 0.0,
-        // The trials of a search over rates are short.
+        // Each load of a search over rates has ten intervals, whatever its length.
         (LoadModel::Search { in_flight, .. }, _) if in_flight.is_empty() => INTERVAL_MIN * 10,
         (_, Amount::Duration(length)) => length,
         (_, Amount::Messages(_)) => schedule(load).map_or(Duration::ZERO, |(_, length)| length),

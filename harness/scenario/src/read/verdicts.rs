@@ -5,21 +5,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::Fields;
-use crate::model::{
-    Action, Build, GateRule, INSTRUCTIONS, JEPSEN, Load, LoadModel, Rule, SYSCALLS, Scenario,
-};
+use crate::model::{Action, Build, GateRule, INSTRUCTIONS, JEPSEN, Load, Rule, SYSCALLS, Scenario, World};
 
 /// Reports gates on figures that their load does not have, and a checker whose events no process records.
 pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     let loads: BTreeMap<&str, &Load> = scenario.loads.iter().map(|load| (load.id.as_str(), load)).collect();
     for (index, gate) in scenario.gates.iter().enumerate() {
         let figure = gate.figure.as_str();
-        if let Some(why) = loads.get(gate.load.as_str()).and_then(|load| lacks(&load.model, figure)) {
+        let Some(load) = loads.get(gate.load.as_str()) else { continue };
+        let is_counted = [INSTRUCTIONS, SYSCALLS].contains(&figure);
+        let world = if gate.rule == GateRule::Exact { World::Sim } else { scenario.worlds[0] };
+
+        if let Some(why) = load.why_never_measured(figure) {
             let message = format!("this gate is never judged: the load has no `{figure}`");
             f.nth("gate", index).flaw("metric", message, why);
-        } else if gate.rule == GateRule::Exact && [INSTRUCTIONS, SYSCALLS].contains(&figure) {
+        } else if is_counted && gate.rule == GateRule::Exact {
             let message = format!("this gate is never judged: a simulation does not count `{figure}`");
             f.nth("gate", index).flaw("exact", message, "use `paired`");
+        } else if let Some(why) = scenario.why_not_measured(load, figure, world).filter(|_| !is_counted) {
+            // Only a warning, because the file can still be run.
+            let message =
+                format!("`regatta gate` refuses this gate: `{figure}` is not measured in `{world}`");
+            f.nth("gate", index).warn("metric", message, &why);
         }
     }
 
@@ -35,7 +42,7 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
         }
     }
 
-    check_times_of_floods(f, scenario);
+    check_absent_figures(f, scenario);
     check_printed_histories(f, scenario);
 
     // A user's own behaviour may record operations too.
@@ -71,22 +78,32 @@ fn check_printed_histories(f: &Fields<'_>, scenario: &Scenario) {
     }
 }
 
-/// The response times of a flood are 0, so every upper bound on them holds.
-fn check_times_of_floods(f: &Fields<'_>, scenario: &Scenario) {
-    let floods: Vec<_> = scenario.loads.iter().filter(|load| load.model == LoadModel::Flood).collect();
+/// Warns of a condition that reads a figure which its load measures in none of the file's worlds.
+fn check_absent_figures(f: &Fields<'_>, scenario: &Scenario) {
     for (index, expectation) in scenario.expectations.iter().enumerate() {
         let Some(condition) = expectation.rule.condition() else { continue };
+        let figures: Vec<_> = Load::figures_that_may_be_absent()
+            .filter(|figure| condition.words().any(|word| word == *figure))
+            .collect();
+        if figures.is_empty() {
+            continue;
+        }
         // Conditions take both kinds of quotes.
         let source = condition.source().replace('"', "'");
 
-        for Load { id, .. } in &floods {
-            let is_read = |figure: &&str| {
+        for load in &scenario.loads {
+            let id = &load.id;
+            let is_read = |figure: &&&str| {
                 source.contains(&format!("loads.{id}.{figure}"))
                     || source.contains(&format!("loads['{id}'].{figure}"))
             };
-            if let Some(figure) = RESPONSE_TIMES.into_iter().find(is_read) {
-                let message = format!("`{figure}` of the load `{id}` is always 0");
-                f.nth("expect", index).warn(expectation.kind, message, FLOOD_HAS_NO_REPLIES);
+            for figure in figures.iter().filter(is_read) {
+                let reasons =
+                    scenario.worlds.iter().map(|world| scenario.why_not_measured(load, figure, *world));
+                if let Some(reasons) = reasons.collect::<Option<Vec<_>>>() {
+                    let message = format!("`{figure}` of the load `{id}` is always `null`");
+                    f.nth("expect", index).warn(expectation.kind, message, &reasons[0]);
+                }
             }
         }
     }
@@ -109,18 +126,4 @@ pub(super) fn check_upgrades(f: &Fields<'_>, scenario: &Scenario) {
     }
 }
 
-/// Why a load of this model does not have a figure, if it does not.
-fn lacks(model: &LoadModel, figure: &str) -> Option<&'static str> {
-    let searches_rates = matches!(model, LoadModel::Search { .. }) && model.is_open();
-    match figure {
-        _ if *model == LoadModel::Flood && RESPONSE_TIMES.contains(&figure) => Some(FLOOD_HAS_NO_REPLIES),
-        "rate_margin" | "normalized_rate" | "normalized_rate_margin" if !searches_rates => {
-            Some("only a `search` without `in_flight` has this figure")
-        }
-        _ => None,
-    }
-}
-
 const LINEARIZABLE: &str = "linearizable";
-const RESPONSE_TIMES: [&str; 6] = ["mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us"];
-const FLOOD_HAS_NO_REPLIES: &str = "a `flood` gets no replies; bound its `rate`, or use a `closed` load";

@@ -414,9 +414,8 @@ impl Monitor {
 
 /// The figures of a load for conditions.
 fn load_value(figures: &Figures) -> ConditionValue {
-    // The log and the steps are long, and conditions cannot read them.
-    let written = json!(Figures { log: String::new(), steps: Vec::new(), ..figures.clone() });
-    let fields = written.as_object().into_iter().flatten().map(|(name, value)| {
+    let values = figures.values();
+    let fields = values.iter().map(|(name, value)| {
         let value = if value == lost::WORD { ConditionValue::Float(lost::LOST) } else { value.into() };
         (name.as_str(), value)
     });

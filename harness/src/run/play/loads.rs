@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use regatta_node::history::EventKind;
 use regatta_node::load::merge_nodes;
 use regatta_node::world::{NodeCommand, conditions};
-use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome};
 use regatta_scenario::model::{Load, Point, Tolerance};
+use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
 use tokio::sync::MutexGuard;
 
@@ -94,7 +94,8 @@ impl ScenarioRunner {
         // What follows up to the next load, or to the end, is a turn too.
         drop(self.take_turn().await?);
         let mut figures = merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?;
-        meter.add_to(&mut figures, &self.session.scenario)?;
+        meter.add_to(&mut figures, &self.session.scenario, load, self.session.world)?;
+        mark_absent(&mut figures, &self.session.scenario, load, self.session.world);
         Ok(figures)
     }
 
@@ -106,6 +107,22 @@ impl ScenarioRunner {
         let take = move || take_turn(&mut io::stdin().lock(), &mut &*output);
         let taken = tokio::task::spawn_blocking(take).await;
         if taken.unwrap_or(false) { Ok(Some(turn)) } else { Err("there are no more turns".into()) }
+    }
+}
+
+/// Marks the figures that the load has not measured, so that none of them passes for a 0 or for a figure of the service.
+fn mark_absent(figures: &mut Figures, scenario: &Scenario, load: &Load, world: World) {
+    let mut absent: Vec<&str> = Load::figures_that_may_be_absent()
+        .filter(|name| scenario.why_not_measured(load, name, world).is_some())
+        .collect();
+    // The client has used sockets of its own.
+    if load.round.requests().is_some() && figures.datagrams_per_message == 0.0 {
+        absent.push("datagrams_per_message");
+    }
+
+    for name in absent {
+        figures.steps.iter_mut().for_each(|step| step.set_absent(name));
+        figures.set_absent(name);
     }
 }
 

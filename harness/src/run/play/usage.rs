@@ -1,10 +1,12 @@
 //! What the nodes and the switch use during a load, in a world that knows that.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use regatta_node::world::RunUsage;
-use regatta_scenario::Scenario;
 use regatta_scenario::document::{Figures, Hindrances, NodeUsage};
+use regatta_scenario::model::{Load, LoadModel, NodeFigure};
+use regatta_scenario::{Scenario, World};
 
 use crate::world::Cluster;
 
@@ -29,8 +31,11 @@ impl Meter {
         self.elapsed += begun.elapsed();
 
         let (after, used) = (cluster.usage().unwrap_or_default(), self.used.get_or_insert_default());
-        used.switch.time += after.switch.time.saturating_sub(before.switch.time);
-        used.switch.overflowed += after.switch.overflowed - before.switch.overflowed;
+        if let Some((before, after)) = before.switch.zip(after.switch) {
+            let switch = used.switch.get_or_insert_default();
+            switch.time += after.time.saturating_sub(before.time);
+            switch.overflowed += after.overflowed - before.overflowed;
+        }
         for (node, now) in after.nodes {
             let (sum, earlier) = (used.nodes.entry(node).or_default(), before.nodes.get(&node));
             sum.time += now.time.saturating_sub(earlier.map_or(Duration::ZERO, |it| it.time));
@@ -43,19 +48,44 @@ impl Meter {
     ///
     /// # Errors
     /// The figures are those of the switch, and not of the service.
-    pub(super) fn add_to(self, figures: &mut Figures, scenario: &Scenario) -> Result<(), String> {
+    pub(super) fn add_to(
+        self,
+        figures: &mut Figures,
+        scenario: &Scenario,
+        load: &Load,
+        world: World,
+    ) -> Result<(), String> {
         let Some(RunUsage { nodes, switch }) = self.used else { return Ok(()) };
         let cores = |time: Duration| time.div_duration_f64(self.elapsed);
+
+        // By the name of a node or group, and the figure.
+        let mut sums = BTreeMap::<(&str, NodeFigure), f64>::new();
+        let requests = answered_with_warmup(figures, load);
+        for (node, used) in nodes {
+            let node = &scenario.nodes[node];
+            figures.log += &NodeUsage::new(node.name.clone(), cores(used.time), used.memory_kib).log();
+
+            let group = (node.group != node.name).then_some(&node.group);
+            for name in std::iter::once(&node.name).chain(group) {
+                *sums.entry((name, NodeFigure::ProcessorTime)).or_default() +=
+                    used.time.as_secs_f64() * 1e6 / requests;
+                *sums.entry((name, NodeFigure::Memory)).or_default() += used.memory_kib as f64 / 1024.0;
+            }
+        }
+        for ((nodes, figure), sum) in sums {
+            let name = format!("{nodes}.{}", figure.name());
+            // No process runs without time and memory, so a 0 was not measured.
+            if sum.is_normal() && scenario.why_not_measured(load, &name, world).is_none() {
+                figures.set(&name, sum);
+            }
+        }
+
+        let Some(switch) = switch else { return Ok(()) };
         if cores(switch.time) >= SWITCH_CORES_MAX {
             return Err(format!(
                 "the switch between the nodes was busy for {:.0} % of the time, so it may be the limit; send less",
                 100.0 * cores(switch.time)
             ));
-        }
-
-        for (node, used) in nodes {
-            figures.log +=
-                &NodeUsage::new(scenario.nodes[node].name.clone(), cores(used.time), used.memory_kib).log();
         }
         figures.log += &NodeUsage::new(SWITCH.to_owned(), cores(switch.time), 0).log();
 
@@ -64,4 +94,15 @@ impl Meter {
         figures.log += &hindrances.log();
         Ok(())
     }
+}
+
+/// The nodes work in the warm-up too, whose replies are not counted. This assumes that they came at the measured rate.
+fn answered_with_warmup(figures: &Figures, load: &Load) -> f64 {
+    let rate_in_warmup = match load.model {
+        // Its `replies` include the warm-up.
+        LoadModel::Flood => 0.0,
+        LoadModel::Ramp { rate, .. } => rate,
+        _ => figures.rate,
+    };
+    figures.replies as f64 + rate_in_warmup * load.warmup.as_secs_f64() * load.slices as f64
 }

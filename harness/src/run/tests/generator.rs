@@ -33,18 +33,28 @@ async fn serve(setup: Setup, shares: Arc<Mutex<Shares>>) -> io::Result<()> {
     }
 }
 
-/// Answers with a body of `args.mib`, and closes after `args.idle_ms` without a request. No request makes it allocate.
+/// Answers with a body of `args.mib`, and closes after `args.idle_ms` without a request, which it announces if `args.announces`
+/// is 1. It closes without an answer at every `args.drops`th request. No request makes it allocate.
 async fn answer(mut stream: TcpStream, setup: Setup, shares: Arc<Mutex<Shares>>) -> io::Result<()> {
     let index = setup.host().number as usize - 1;
     let idle = Duration::from_millis(setup.number("idle_ms", 60_000));
     let body = vec![0; (setup.number("mib", 0) << 20) as usize];
-    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+    let hint = if setup.number("announces", 0) == 1 {
+        format!("Keep-Alive: timeout={}\r\n", idle.as_secs())
+    } else {
+        String::new()
+    };
+    let head = format!("HTTP/1.1 200 OK\r\n{hint}Content-Length: {}\r\n\r\n", body.len());
+    let drops = setup.number("drops", u64::MAX);
 
     let mut request = Vec::with_capacity(1024);
     while timeout(idle, stream.read_buf(&mut request)).await?? > 0 {
         if request.ends_with(b"\r\n\r\n") {
             request.clear();
             shares.lock()[index] += 1;
+            if shares.lock()[index].is_multiple_of(drops) {
+                break;
+            }
             stream.write_all(head.as_bytes()).await?;
             stream.write_all(&body).await?;
         }
@@ -150,6 +160,58 @@ fn a_wait_for_the_default_number_of_connections_is_counted() {
 fn no_request_is_lost_on_a_connection_that_the_server_has_closed_while_it_was_idle() {
     let (report, shares) = run(World::Sim, "idle_ms = 5", GO, &format!("{OPEN}, {HTTP}"));
     assert_eq!((figures(&report).errors, shares), (0, [100; 3]));
+}
+
+#[test]
+fn a_request_that_meets_the_close_of_an_idle_connection_is_lost_only_if_it_cannot_be_repeated() {
+    // Each server gets a request every 2.01 s, and its answer takes 10 ms. So each request crosses a close on its way.
+    let lost = |args: &str, method: &str| {
+        let steps = format!("{{ fault = {{ latency = '10ms' }} }}, {GO}");
+        let load = format!(
+            "from = 'user1', model = 'open', rate = 1.4925, messages = 30, arrivals = 'constant', \
+             http = {{ to = 'n', port = {PORT}, path = '/', method = '{method}' }}"
+        );
+        let (report, _) = run(World::Sim, &format!("idle_ms = 2000, {args}"), &steps, &load);
+        let is_noted = report
+            .notes
+            .iter()
+            .any(|note| note.ends_with("closed an idle connection, so a request was sent again"));
+        (figures(&report).errors > 0, is_noted)
+    };
+
+    assert_eq!(lost("announces = 0", "GET"), (false, true));
+    assert_eq!(lost("announces = 0", "POST"), (true, false));
+    assert_eq!(lost("announces = 1", "POST"), (false, false));
+}
+
+#[test]
+fn a_request_that_a_server_drops_is_lost_and_not_sent_again() {
+    for load in [OPEN, "from = 'user1', model = 'open', rate = 2, messages = 300, arrivals = 'constant'"] {
+        let (report, shares) = run(World::Sim, "drops = 10", GO, &format!("{load}, {HTTP}"));
+        assert_eq!((figures(&report).errors, shares), (30, [100; 3]), "{load}");
+    }
+}
+
+#[test]
+fn what_a_load_has_not_measured_is_absent() {
+    for client in [HTTP, "request = 'get'"] {
+        let (report, _) =
+            run(World::Sim, "", GO, &format!("from = 'user1', model = 'closed', messages = 9, {client}"));
+        let measured = figures(&report).numbers();
+        for absent in [
+            "datagrams_per_message",
+            "bytes_per_message",
+            "socket_calls_per_message",
+            "out_of_order",
+            "service_p99_us",
+        ] {
+            assert_eq!(measured.get(absent), None, "{client}: {absent}");
+        }
+        assert!(
+            measured["p90_us"] <= measured["p95_us"] && measured["p95_us"] <= measured["p99_us"],
+            "{measured:?}"
+        );
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod folders;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod generator;
+mod known_services;
 mod linear;
 mod macros;
 mod order;

@@ -100,7 +100,7 @@ fn every_model_drives_a_function_with_real_concurrency() {
         ("model = 'open', rate = 500, arrivals = 'constant'", 490.0..=505.0),
         ("model = 'ramp', rate = 100, rate_end = 500, arrivals = 'constant'", 290.0..=305.0),
         ("model = 'search', arrivals = 'constant'", 700.0..=830.0),
-        ("model = 'curve', arrivals = 'constant'", 700.0..=830.0),
+        ("model = 'curve', arrivals = 'constant'", 650.0..=725.0),
     ] {
         let report = ask_server(World::Sim, &format!("duration = '1s', {model}"));
         let load = figures(&report);
@@ -141,6 +141,53 @@ fn a_server_that_sheds_stalls_or_hangs_looks_worse_in_both_models() {
         assert_eq!((hung.max_us, hung.failures().to_string().as_str()), (LOST, "1 × timeout"), "{model}");
         assert_eq!(run_with_later_flaw(model, "panics").failures().to_string(), "1 × panic", "{model}");
     }
+}
+
+#[test]
+fn one_request_that_outlasts_a_load_costs_only_its_own_place() {
+    let rate = |load: &str, slow_from: u64, slow_count: u64| {
+        let mut behaviours = Behaviours::default();
+        behaviours.add_request(
+            "ask",
+            move |_| slow_from..slow_from + slow_count,
+            async |slow, request| {
+                sleep(Duration::from_millis(if slow.contains(&request.number) { 3_000 } else { 100 })).await;
+                Ok::<_, &str>(())
+            },
+        );
+        figures(&run_load(World::Sim, &format!("from = 'n1', {load}"), behaviours)).rate
+    };
+
+    for load in [
+        "model = 'closed', in_flight = 16",
+        "model = 'closed', in_flight = 16, messages = 320",
+        "model = 'open', rate = 150, arrivals = 'constant'",
+    ] {
+        assert!((140.0..=160.0).contains(&rate(load, 240, 1)), "{load}: {}", rate(load, 240, 1));
+    }
+    // A stall of all requests is no straggler: 256 replies take 4.5 s.
+    assert!((55.0..=58.0).contains(&rate("model = 'closed', in_flight = 16", 240, 16)));
+}
+
+#[test]
+fn a_lack_of_ports_is_not_booked_to_the_service() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add_request(
+        "ask",
+        |_| (),
+        async |(), request| {
+            sleep(Duration::from_millis(1)).await;
+            // As a pool words it.
+            let no_port = "no connection: the client has run out of ports; keep connections open, or send from more nodes";
+            if request.number < 10 { Ok(()) } else { Err(no_port) }
+        },
+    );
+
+    let report = run_load(World::Sim, "from = 'n1', model = 'closed', messages = 15", behaviours);
+    assert_eq!(report.outcome, Outcome::Invalid);
+    let why =
+        "5 requests were not sent, and the figures would blame the service: the client has run out of ports";
+    assert!(report.findings[0].message.starts_with(why), "{:?}", report.findings);
 }
 
 #[test]

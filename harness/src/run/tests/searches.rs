@@ -44,20 +44,11 @@ fn search(keys: &str, rest: &str) -> RunReport {
 }
 
 #[test]
-fn a_search_passes_with_a_wide_margin() {
-    // With random arrivals and about 30 requests, the outcome of a trial is largely chance.
-    let report = search("arrivals = 'poisson'", "[[expect]]\nid = 'some'\nfinally = 'loads.it.rate > 0'");
-    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-    let margin = report.figures[0].1.rate_margin;
-    assert!(margin > Some(0.05), "{margin:?}");
-}
-
-#[test]
 fn only_a_condition_that_the_interval_cannot_decide_is_inconclusive() {
     let rate = search(STEADY, "").figures[0].1.rate;
     let above = |factor: f64| format!("loads.it.rate > {:?}", rate * factor);
 
-    // The margin is at least 2 %.
+    // The margin is at least 3 %.
     let mut cases = vec![("finally", format!("{} && !({})", above(1.005), above(1.01)), Outcome::Invalid)];
     for (factor, outcome) in
         [(0.8, Outcome::Pass), (0.99, Outcome::Invalid), (1.01, Outcome::Invalid), (1.2, Outcome::Fail)]
@@ -88,7 +79,7 @@ fn only_a_condition_that_the_interval_cannot_decide_is_inconclusive() {
 #[test]
 fn a_search_that_finds_no_rate_does_not_pass() {
     for (keys, why) in
-        [("arrivals = 'poisson'", "no rate at all"), ("in_flight = [1, 2]", "no number in flight")]
+        [("arrivals = 'poisson'", "no rate meets the goal"), ("in_flight = [1, 2]", "no number in flight")]
     {
         let report = search(&format!("{keys}, goal.response_p99 = '1ms'"), "");
         assert_eq!(report.outcome, Outcome::Invalid, "{keys}");

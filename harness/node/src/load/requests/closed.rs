@@ -38,7 +38,12 @@ pub(in crate::load) async fn run(
         warm,
         work: load.work,
         meter: from.meter.clone(),
-        state: Mutex::new(State { trial: Trial::new(load, in_flight), until, before_warm: 0 }),
+        state: Mutex::new(State {
+            trial: Trial::new(load, in_flight),
+            until,
+            before_warm: 0,
+            closed_at: None,
+        }),
     });
 
     let reading = Reading::now(from);
@@ -46,14 +51,16 @@ pub(in crate::load) async fn run(
         uncounted(|| (0..senders * in_flight).map(|_| shared.clone().repeat()).collect());
     places.join_all().await;
 
-    let State { trial, before_warm, .. } = &mut *shared.state.lock();
+    let State { trial, before_warm, closed_at, .. } = &mut *shared.state.lock();
     let mut trial = std::mem::replace(trial, uncounted(|| Trial::new(load, in_flight)));
-    reading.since(from, 2 * trial.handled, &mut trial.figures);
+    reading.since(load, from, 2 * trial.handled, &mut trial.figures);
     trial.hindrances = requester.take_hindrances();
     trial.figures.requests = trial.figures.replies + trial.figures.errors;
     // Without the time that measured requests have spent in the warm-up, a slow service would get too high a rate.
     let lead = Duration::from_nanos(*before_warm / (senders * in_flight).max(1));
     trial.elapsed = trial.elapsed.max(load.amount.length()) + lead;
+    trial.tail.window = Duration::from_nanos(closed_at.unwrap_or_default().saturating_sub(warm));
+    trial.tail.busy += Duration::from_nanos(*before_warm);
     trial.finish()
 }
 
@@ -73,6 +80,8 @@ struct State {
     until: Until,
     /// The time that the measured requests together have spent in the warm-up.
     before_warm: u64,
+    /// Since when no request may begin, once a place has found that out.
+    closed_at: Option<u64>,
 }
 
 enum Until {
@@ -102,16 +111,25 @@ impl Shared {
     /// The time, if another request may begin.
     fn begin(&self) -> Option<u64> {
         let now = self.time.now();
-        match &mut self.state.lock().until {
-            Until::Time(end) if now >= *end => return None,
-            Until::Requests(left) if now >= self.warm => *left = left.checked_sub(1)?,
-            _ => {}
-        }
-        Some(now)
+        let State { trial, until, closed_at, .. } = &mut *self.state.lock();
+        let closed = match until {
+            Until::Time(end) if now >= *end => *end,
+            Until::Requests(0) if now >= self.warm => now,
+            Until::Requests(left) if now >= self.warm => {
+                *left -= 1;
+                return Some(now);
+            }
+            _ => return Some(now),
+        };
+
+        closed_at.get_or_insert(closed);
+        trial.tail.places += 1;
+        trial.tail.busy += Duration::from_nanos(now - self.warm);
+        None
     }
 
     fn record(&self, begun: u64, ended: u64, result: &Result<(), String>) {
-        let State { trial, until, before_warm } = &mut *self.state.lock();
+        let State { trial, until, before_warm, closed_at } = &mut *self.state.lock();
         if result.is_ok() {
             trial.handled += 1;
             self.meter.iter().for_each(|meter| meter.record(ended - begun));
@@ -132,6 +150,11 @@ impl Shared {
         trial.elapsed = trial.elapsed.max(measured(ended));
         match result {
             Ok(()) => {
+                let is_in_window = match until {
+                    Until::Time(end) => ended <= *end,
+                    Until::Requests(_) => closed_at.is_none(),
+                };
+                trial.tail.replies_in_window += u64::from(is_in_window);
                 trial.figures.replies += 1;
                 trial.times.record(measured(ended), ended - begun);
             }

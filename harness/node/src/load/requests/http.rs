@@ -6,11 +6,12 @@ use futures_util::FutureExt;
 use parking_lot::Mutex;
 use regatta_os::allocation::{uncounted, uncounted_future};
 use regatta_scenario::document::Hindrances;
-use regatta_scenario::model::{HttpRequests, KEY_PLACEHOLDER, Load, NUMBER_PLACEHOLDER};
+use regatta_scenario::model::{HttpRequests, KEY_PLACEHOLDER, Load, NUMBER_PLACEHOLDER, RequestClient};
 use tokio::sync::Semaphore;
 
 use crate::behaviour::{Failure, LoadRequest, MakeRequest, Setup};
 use crate::http::{Pool, Request};
+use crate::load::error::LoadError;
 
 /// Of a load that sends at given times. With both ends in one process, that is half of the usual limit on open files.
 const CONNECTIONS_DEFAULT: u64 = 256;
@@ -20,21 +21,39 @@ pub(super) fn client(
     given: &HttpRequests,
     setup: &Setup,
     hindrances: Arc<Mutex<Hindrances>>,
-) -> MakeRequest {
-    // A closed load bounds its connections itself.
-    let connections = given.connections.or(load.model.is_open().then_some(CONNECTIONS_DEFAULT));
+) -> Result<MakeRequest, LoadError> {
+    let variable = |name: &String| {
+        let value = std::env::var(name).map_err(|_| LoadError::Variable(name.clone()))?;
+        Ok(Variable { placeholder: ["{{env.", name, "}}"].concat(), value })
+    };
+    let connections = connections(load);
     let hosts = setup.shared.hosts().iter().filter(|host| given.to.contains(&host.name));
     let client = Arc::new(Client {
         given: given.clone(),
+        variables: given.variables.iter().map(variable).collect::<Result<_, LoadError>>()?,
         pool: Pool::new(hosts.map(|host| host.port(given.port))),
         in_use: Semaphore::new(connections.map_or(Semaphore::MAX_PERMITS, |most| most as usize)),
         hindrances,
     });
-    Box::new(move |request| uncounted(|| uncounted_future(client.clone().send(request)).boxed()))
+    Ok(Box::new(move |request| uncounted(|| uncounted_future(client.clone().send(request)).boxed())))
+}
+
+/// The most requests that the HTTP client of a load has under way, if it has such a limit.
+pub(in crate::load) fn connections(load: &Load) -> Option<u64> {
+    let RequestClient::Http(given) = &load.round.requests()?.client else { return None };
+    // A closed load bounds its connections itself.
+    given.connections.or(load.model.is_open().then_some(CONNECTIONS_DEFAULT))
+}
+
+/// An environment variable of the node that sends.
+struct Variable {
+    placeholder: String,
+    value: String,
 }
 
 struct Client {
     given: HttpRequests,
+    variables: Vec<Variable>,
     pool: Pool,
     /// A permit for each connection that may carry a request.
     in_use: Semaphore,
@@ -66,7 +85,12 @@ impl Client {
     fn fill_in(&self, LoadRequest { number, key }: LoadRequest) -> Request {
         let HttpRequests { method, path, headers, body, .. } = &self.given;
         let (key, number) = (key.to_string(), number.to_string());
-        let fill = |text: &str| text.replace(KEY_PLACEHOLDER, &key).replace(NUMBER_PLACEHOLDER, &number);
+        let fill = |text: &str| {
+            let text = text.replace(KEY_PLACEHOLDER, &key).replace(NUMBER_PLACEHOLDER, &number);
+            self.variables
+                .iter()
+                .fold(text, |text, variable| text.replace(&variable.placeholder, &variable.value))
+        };
 
         let mut request = Request::new(method, fill(path)).body(fill(body));
         for (name, value) in headers {

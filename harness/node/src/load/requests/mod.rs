@@ -18,4 +18,5 @@ mod keys;
 pub(super) mod open;
 mod requester;
 
+pub(super) use http::connections;
 pub(crate) use requester::{RequestNumbers, Requester};

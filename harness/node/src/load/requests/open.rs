@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
@@ -30,7 +29,6 @@ pub(in crate::load) async fn send(
     let shared = Arc::new(Shared {
         requester: requester.clone(),
         schedule: schedule.clone(),
-        halves: Mutex::default(),
         answers: Mutex::new(empty.clone()),
         delays: Mutex::new(histogram()),
     });
@@ -61,7 +59,6 @@ pub(in crate::load) async fn send(
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
     trial.hindrances = requester.take_hindrances();
-    trial.growth = growth(*shared.halves.lock());
     let delays = Some(shared.delays.lock().clone());
     Ok(Sent { answers, late, delays })
 }
@@ -70,8 +67,6 @@ pub(in crate::load) async fn send(
 struct Shared {
     requester: Arc<Requester>,
     schedule: Arc<Schedule>,
-    /// The answers to the earlier and to the later half of the measured requests.
-    halves: Mutex<[Times; 2]>,
     answers: Mutex<Answers>,
     /// How long after it was due each request's task began.
     delays: Mutex<Histogram<u64>>,
@@ -88,31 +83,13 @@ impl Shared {
     }
 
     fn record(&self, index: usize, result: Result<(), String>) {
-        let Self { schedule, halves, answers, .. } = self;
+        let Self { schedule, answers, .. } = self;
         let now = schedule.time.now();
 
         match result {
             Ok(()) => answers.lock().record(schedule, index, now),
-            Err(kind) if schedule.is_measured(index) => return answers.lock().trial.failures.add(&kind, 1),
+            Err(kind) if schedule.is_measured(index) => answers.lock().trial.failures.add(&kind, 1),
             Err(_) => {}
         }
-        if schedule.is_measured(index) {
-            let is_later = (schedule.due.len() - index) as u64 <= schedule.measured() / 2;
-            let half = &mut halves.lock()[usize::from(is_later)];
-            half.sum += Duration::from_nanos(now.saturating_sub(schedule.due[index]));
-            half.count += 1;
-        }
     }
-}
-
-#[derive(Default, Clone, Copy)]
-struct Times {
-    sum: Duration,
-    count: u32,
-}
-
-/// The middles of the halves are half a trial apart.
-fn growth(halves: [Times; 2]) -> Option<Duration> {
-    let [earlier, later] = halves.map(|half| half.sum.checked_div(half.count));
-    Some(later?.saturating_sub(earlier?) * 2)
 }

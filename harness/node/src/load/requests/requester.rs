@@ -15,7 +15,7 @@ use regatta_scenario::model::{Load, RequestClient, Requests};
 use super::http;
 use super::keys::KeyDraw;
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
-use crate::http::{ON_PASS_OVER, OnPassOver};
+use crate::http::{ON_HINDRANCE, OnHindrance};
 use crate::load::error::LoadError;
 use crate::load::source::place;
 
@@ -28,7 +28,7 @@ pub(crate) struct Requester {
     /// How many nodes send. They take the numbers in turns.
     nodes: u64,
     hindrances: Arc<Mutex<Hindrances>>,
-    on_pass_over: OnPassOver,
+    on_hindrance: OnHindrance,
 }
 
 /// The next number of each load that a node sends, by its id. Numbers go on from slice to slice.
@@ -47,7 +47,7 @@ impl Requester {
         let unknown = || LoadError::NoPeer("the build of this node has no such request");
         let hindrances = Arc::<Mutex<Hindrances>>::default();
         let make = match &requests.client {
-            RequestClient::Http(given) => http::client(load, given, setup, hindrances.clone()),
+            RequestClient::Http(given) => http::client(load, given, setup, hindrances.clone())?,
             RequestClient::Function { name, args } => {
                 let connect = behaviours.requests.get(name).ok_or_else(unknown)?;
                 let setup = Setup { label: load.id.clone(), args: args.clone(), ..setup.clone() };
@@ -64,7 +64,7 @@ impl Requester {
             timeout: requests.timeout,
             next_number: numbers.0.lock().entry(load.id.clone()).or_insert_with(first).clone(),
             nodes: 1 + load.also_from.len() as u64,
-            on_pass_over: count_pass_overs(setup, hindrances.clone()),
+            on_hindrance: count_hindrances(setup, hindrances.clone()),
             hindrances,
         })
     }
@@ -80,7 +80,7 @@ impl Requester {
         let request = LoadRequest { number, key: self.keys.of(number) };
 
         let made = AssertUnwindSafe(async { (self.make)(request).await }).catch_unwind();
-        let made = ON_PASS_OVER.scope(self.on_pass_over.clone(), made);
+        let made = ON_HINDRANCE.scope(self.on_hindrance.clone(), made);
         match tokio::time::timeout(self.timeout, made).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err("panic".to_owned()),
@@ -89,15 +89,15 @@ impl Requester {
     }
 }
 
-fn count_pass_overs(setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnPassOver {
+fn count_hindrances(setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnHindrance {
     let hosts = setup.shared.hosts().to_vec();
-    Arc::new(move |address, why| {
+    Arc::new(move |address, what| {
         let mut at_address = hosts.iter().filter(|host| host.ip == address.ip());
         let server = match (at_address.next(), at_address.next()) {
             (Some(host), None) => format!("`{}`", host.name),
             // The server is no node, or the nodes share an address.
             _ => address.to_string(),
         };
-        hindrances.lock().add(&format!("{server} was passed over: {why}"));
+        hindrances.lock().add(&format!("{server} {what}"));
     })
 }

@@ -305,6 +305,7 @@ impl Agent {
             node: self.node.clone(),
             meter,
             virtual_clock: platform.virtual_clock(),
+            time_for_search: load::time_for_search(&self.context.scenario),
             socket: Box::new(move || platform.socket_counts()),
         };
         let tally = self.context.shared.tallies.find(label);

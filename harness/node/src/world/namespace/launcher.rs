@@ -149,7 +149,7 @@ impl Launcher for NamespaceLauncher {
     }
 
     fn usage(&self) -> Option<RunUsage> {
-        let mut usage = RunUsage { nodes: BTreeMap::new(), switch: self.switch.usage() };
+        let mut usage = RunUsage { nodes: BTreeMap::new(), switch: Some(self.switch.usage()) };
         for machine in &*self.machines.lock() {
             let (all, more) = (usage.nodes.entry(machine.index).or_default(), machine.usage());
             all.time += more.time;

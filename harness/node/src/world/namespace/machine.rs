@@ -21,10 +21,11 @@ use rustix::net::{
 use rustix::process::Signal;
 
 use super::enter::Entrance;
+use super::interface;
 use super::switch::{Port, Switch};
-use super::{interface, usage};
 use crate::world::backend::{Boxed, Usage};
 use crate::world::process::Enclosure;
+use crate::world::usage;
 
 /// How long init may take to answer. A process that waits for a slow disk delays its own end.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);

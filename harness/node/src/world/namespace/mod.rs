@@ -18,7 +18,6 @@
 //! | `enter`, `init` | what runs between `fork` and `exec` |
 //! | `interface` | the node's address, and the switch's end of its cable |
 //! | `packet`, `switch` | reads packets; passes, delays or drops them |
-//! | `usage` | processor time and memory |
 //! | `machine` | one start of a node |
 //! | `launcher` | the machines of a run |
 
@@ -30,6 +29,5 @@ mod launcher;
 mod machine;
 mod packet;
 mod switch;
-mod usage;
 
 pub use launcher::NamespaceLauncher;

@@ -5,29 +5,42 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::ready;
+use parking_lot::Mutex;
 use regatta_os::NodeIndex;
 use regatta_os::platform;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::launcher::{Enclosure, Launched, Launcher};
 use super::protocol::NODE_VARIABLE;
-use crate::world::backend::{Boxed, NodeLaunch};
+use crate::world::backend::{Boxed, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
 use crate::world::udp::LoopbackNetwork;
+use crate::world::usage;
 
 /// The launcher of the world `process`.
 pub struct LocalLauncher {
     context: Arc<RunContext>,
     network: LoopbackNetwork,
+    starts: Mutex<Vec<Start>>,
+}
+
+/// One start of a node.
+struct Start {
+    node: NodeIndex,
+    /// `None` once it is gone, because another process may get the number.
+    pid: Option<u32>,
+    /// Its processor time when it was last seen.
+    time: Duration,
 }
 
 impl LocalLauncher {
     /// A launcher for the nodes of this run.
     pub fn new(context: Arc<RunContext>) -> Self {
-        Self { context, network: LoopbackNetwork::new() }
+        Self { context, network: LoopbackNetwork::new(), starts: Mutex::default() }
     }
 
     /// The process dies with the thread that calls this, which is that of the run.
@@ -37,6 +50,7 @@ impl LocalLauncher {
         command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let process = platform::spawning(|| command.spawn())?;
+        self.starts.lock().push(Start { node: launch.index, pid: Some(process.id()), time: Duration::ZERO });
 
         Ok(Launched {
             enclosure: Arc::new(ProcessGroup(Pid::from_child(&process))),
@@ -61,6 +75,21 @@ impl Launcher for LocalLauncher {
         identity: &Path,
     ) -> Boxed<Result<Launched, StartError>> {
         Box::pin(ready(self.spawn(launch, program, identity)))
+    }
+
+    fn usage(&self) -> Option<RunUsage> {
+        let mut all = RunUsage::default();
+        for start in &mut *self.starts.lock() {
+            let now = start.pid.and_then(usage::of_child);
+            start.pid = start.pid.filter(|_| now.is_some());
+            let now = now.unwrap_or_default();
+            start.time = start.time.max(now.time);
+
+            let node = all.nodes.entry(start.node).or_default();
+            node.time += start.time;
+            node.memory_kib += now.memory_kib;
+        }
+        cfg!(target_os = "linux").then_some(all)
     }
 }
 

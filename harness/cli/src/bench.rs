@@ -4,7 +4,7 @@ use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_harness::world::DockerOptions;
 use regatta_perf::Error;
-use regatta_perf::bench::{Benchmark, Plan, measure, store};
+use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, measure, store};
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_scenario::World;
@@ -55,13 +55,14 @@ impl BenchArgs {
             };
             check_machine(baseline, &machine)?;
         }
-        let compare = |benchmark: &mut Benchmark| {
-            if let Some(baseline) = &baseline {
+        let compare = |benchmark: &mut Benchmark, files: &ScenarioFiles| {
+            if let Some((baseline, name)) = baseline.as_ref().zip(self.baseline.as_ref()) {
                 benchmark.compare(baseline);
+                benchmark.compare_files(&store::files(&results, name), files);
             }
         };
-        if let Some(mut benchmark) = stored {
-            compare(&mut benchmark);
+        if let Some((mut benchmark, name)) = stored.zip(self.stored.as_ref()) {
+            compare(&mut benchmark, &store::files(&results, name));
             self.outputs.write(&benchmark, &Shown::new(benchmark.report(), &benchmark), None, terminal)?;
             return Ok(if baseline.is_some() { benchmark.exit_code() } else { exit::PASS });
         }
@@ -75,7 +76,7 @@ impl BenchArgs {
             let mut progress = Progress::new(terminal);
             measure(&suite, &results, &plan, &mut |text| progress.show(text))?
         };
-        compare(&mut measurement.benchmark);
+        compare(&mut measurement.benchmark, &ScenarioFiles::read(measurement.files.clone()));
         let folder = keep(terminal, || {
             let run = match &self.save {
                 Some(name) => {

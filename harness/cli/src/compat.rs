@@ -12,7 +12,7 @@ use regatta_perf::bench::store;
 use regatta_perf::gate::{Plan, Tier};
 use regatta_perf::results::{self, MANIFEST, run_folder, unix_s, write_text};
 use regatta_perf::suite::{Choice, Stop, Suite};
-use regatta_perf::tiers::method::Method;
+use regatta_perf::tiers::method::{Method, TimeLimit};
 use regatta_text::{exit, name_text};
 
 use crate::output::{Outputs, Shown};
@@ -135,7 +135,7 @@ pub(super) struct Compare {
     /// For revisions: the scenario with the paired gates [default: scenarios/load/gate.toml].
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
-    /// For revisions: blocks in a round.
+    /// For revisions: the fewest blocks.
     #[arg(long, value_name = "N", default_value_t = 12)]
     blocks: usize,
     /// For revisions: the seed of the order of turns [default: the time].
@@ -170,6 +170,7 @@ impl Compare {
         }
 
         benchmark.compare(&baseline);
+        benchmark.compare_files(&store::files(results, &self.a), &store::files(results, &self.b));
         self.outputs.write(&benchmark, &Shown::new(benchmark.report(), &benchmark), None, terminal)?;
         Ok(benchmark.exit_code())
     }
@@ -183,7 +184,7 @@ impl Compare {
         let method =
             Method { counts: None, paired: self.scenario.clone(), blocks: self.blocks, seed: self.seed };
         let plan = Plan { paths: Vec::new(), base: Some(self.a.clone()), tiers: vec![Tier::Paired], method };
-        let (result, profile) = gate::measure(&suite, &plan, terminal)?;
+        let (result, profile) = gate::measure(&suite, &plan, TimeLimit::default(), terminal)?;
         gate::report(&result, profile.as_ref(), &self.outputs, terminal)
     }
 }

@@ -9,6 +9,7 @@ use regatta_perf::report::bencher::Measures;
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::self_test::SelfTest;
 use regatta_perf::suite::{Choice, Stop, Suite};
+use regatta_perf::tiers::method::TimeLimit;
 use regatta_perf::{Error, self_test};
 
 use super::output::{Outputs, Progress, Shown, keep};
@@ -23,10 +24,12 @@ Tiers:
 pub(super) struct GateArgs {
     #[command(flatten)]
     plan: gate::Plan,
+    #[command(flatten)]
+    time_limit: TimeLimit,
     /// Accept the exact values of this build.
     #[arg(long, conflicts_with_all = ["base", "tiers", "self_test"])]
     accept: bool,
-    /// Measure the gate itself: its false positives, and the slowdowns that it catches.
+    /// Measure the gate itself: how often it fails equal builds, and how often it passes slower ones.
     #[arg(long, conflicts_with_all = ["base", "tiers", "bencher"])]
     self_test: bool,
     #[command(flatten)]
@@ -54,15 +57,25 @@ impl GateArgs {
             suite = suite.in_containers(self.docker.arguments(), machine);
         }
         if (self.self_test || compares_builds) && !suite.info.machine.optimised {
+            // The programs are then optimised as their project says, and only the load generator is not.
+            let is_only_generator = !self.self_test
+                && !suite.is_of_project()
+                && self.plan.compares_only_programs(&suite.info.vocabulary);
             let why = "the figures of a build without optimisation mean nothing; measure a program that was built \
                        with `cargo build --release`, or pass `--tiers exact`";
-            return Err(why.to_owned().into());
+            if !is_only_generator {
+                return Err(why.to_owned().into());
+            }
+            writeln!(
+                terminal.err,
+                "warning: this `regatta` is not optimised, and its own time can hide a slowdown"
+            );
         }
         if self.self_test {
             return self.test_itself(&suite, terminal);
         }
 
-        let (mut gate, profile) = measure(&suite, &self.plan, terminal)?;
+        let (mut gate, profile) = measure(&suite, &self.plan, self.time_limit, terminal)?;
         if self.accept {
             gate.accept(&results::folder())?;
         }
@@ -71,18 +84,28 @@ impl GateArgs {
 
     fn test_itself(&self, suite: &Suite, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
         let results = results::folder();
-        // The result is added to the stored one, and takes most of an hour.
+        // The result is added to the stored one, and takes a quarter of an hour.
         SelfTest::read(&results, &suite.info.machine)?;
 
-        let test = {
+        let (test, log) = {
             let mut progress = Progress::new(terminal);
             let mut show = |text: &str| progress.show(text);
-            self_test::run(suite, &self.plan.method, &self.self_test_plan, &mut show)?
+            self_test::run_logged(suite, &self.plan.method, self.time_limit, &self.self_test_plan, &mut show)?
         };
-        self.outputs.write(&test, &Shown::new(test.report(), Measures::default()), None, terminal)?;
+        let report = test.report();
+        let store_run = || {
+            let run = RunFolder::unique(&results, &format!("self-test-{}", test.origin.revision))?;
+            log.store(run.path())?;
+            report.store(run.path())?;
+            Ok(run.finish()?)
+        };
+        let mut folder = None;
         if results.is_dir() {
             keep(terminal, || Ok(test.store(&results)?));
+            folder = keep(terminal, store_run);
         }
+
+        self.outputs.write(&test, &Shown::new(report, Measures::default()), folder.as_deref(), terminal)?;
         Ok(test.exit_code())
     }
 }
@@ -91,6 +114,7 @@ impl GateArgs {
 pub(super) fn measure(
     suite: &Suite,
     plan: &gate::Plan,
+    time_limit: TimeLimit,
     terminal: &mut Terminal<'_>,
 ) -> Result<(GateResult, Option<Profile>), Error> {
     let results = results::folder();
@@ -102,7 +126,7 @@ pub(super) fn measure(
     }
 
     let mut progress = Progress::new(terminal);
-    gate::run_with_profile(suite, &results, plan, &mut |text| progress.show(text))
+    gate::run_within(suite, &results, plan, time_limit, &mut |text| progress.show(text))
 }
 
 /// Stores and shows the result of a gate, and returns its exit code.

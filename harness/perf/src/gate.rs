@@ -22,13 +22,13 @@ use crate::error::{Error, TrialError};
 use crate::profile::Profile;
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
-use crate::suite::{Program, Suite, revision};
+use crate::suite::{Suite, no_suite, text_at};
 use crate::tiers::counts::{self, Counts, Tools};
 use crate::tiers::exact::{self, ExactResult};
-use crate::tiers::method::{COUNTS, Method, PAIRED};
-use crate::tiers::paired::{self, Pair, PairedComparison};
-use crate::tiers::{Verdict, losing_load, paired_metrics};
-use crate::trial::Arm;
+use crate::tiers::method::{COUNTS, Method, PAIRED, TimeLimit};
+use crate::tiers::paired::{self, Extent, PairedComparison};
+use crate::tiers::sides::{self, Sides};
+use crate::tiers::{Verdict, losing_load};
 
 /// The result of a gate.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub struct GateResult {
 }
 
 impl Document for GateResult {
-    const SCHEMA: &'static str = "regatta.gate/3";
+    const SCHEMA: &'static str = "regatta.gate/4";
     const UPGRADE: Upgrade = crate::upgrade::gate;
 }
 
@@ -101,6 +101,14 @@ impl Plan {
         }
     }
 
+    /// Whether the only comparison of two builds is that of a scenario whose processes are all programs.
+    #[must_use]
+    pub fn compares_only_programs(&self, vocabulary: &Vocabulary) -> bool {
+        let has_only_programs = |cell: &Scenario| cell.programs().count() == cell.processes.len();
+        let cells = scenario::load(self.method.paired(), vocabulary);
+        !self.runs(Tier::Counts) && cells.is_ok_and(|cells| cells.iter().all(has_only_programs))
+    }
+
     /// The tiers that compare two builds, each with its scenario.
     fn comparisons(&self) -> [(Tier, &Path); 2] {
         [(Tier::Counts, self.method.counts()), (Tier::Paired, self.method.paired())]
@@ -116,7 +124,7 @@ impl Plan {
 
         let mut warnings = Vec::new();
         for (_, file) in self.comparisons().into_iter().filter(|(tier, _)| self.runs(*tier)) {
-            let text = self.base.as_ref().and_then(|base| revision::text_at(base, file));
+            let text = self.base.as_ref().and_then(|base| text_at(base, file));
             let before = text.and_then(|text| scenario::load_stored(file, &text, vocabulary).ok());
             // The tier itself reports a file that is wrong.
             let (Some(before), Ok(now)) = (before, scenario::load(file, vocabulary)) else { continue };
@@ -134,7 +142,7 @@ impl Plan {
     fn check(&self) -> Result<(), Error> {
         if let Some(base) = self.base.as_ref().filter(|_| self.tiers.is_empty()) {
             for (tier, file) in self.comparisons() {
-                if !self.runs(tier) && revision::text_at(base, file).is_some() {
+                if !self.runs(tier) && text_at(base, file).is_some() {
                     let file = name_text(file);
                     return Err(format!(
                         "the base has {file}, and this build has not, so a tier would be left out; restore the \
@@ -184,9 +192,26 @@ pub fn run_with_profile(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<(GateResult, Option<Profile>), Error> {
+    run_within(suite, results, plan, TimeLimit::default(), progress)
+}
+
+/// As [`run_with_profile`], with another time for the tier `paired`.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_within(
+    suite: &Suite,
+    results: &Path,
+    plan: &Plan,
+    limit: TimeLimit,
+    progress: &mut dyn FnMut(&str),
+) -> Result<(GateResult, Option<Profile>), Error> {
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
     plan.check()?;
+    if paired {
+        sides::check_measured(suite, plan.method.paired())?;
+    }
 
     let (suite, base) = match plan.base.as_ref().filter(|_| counts || paired) {
         Some(revision) => suite.with_base(revision, progress).map(|(head, base)| (head, Some(base)))?,
@@ -212,8 +237,11 @@ pub fn run_with_profile(
     };
     let mut profile = None;
     if let Some(base) = base {
-        gate.base_commit = Some(base.commit.clone());
+        gate.base_commit = Some(base.checkout.commit.clone());
         if counts {
+            if !base.has_suite {
+                return Err(no_suite("the tier `counts`"));
+            }
             let scenario = plan.method.counts();
             let is_asked_for = !plan.tiers.is_empty() || plan.method.counts.is_some();
             let tools = if is_asked_for || !paired { Tools::Required } else { Tools::Optional };
@@ -221,15 +249,11 @@ pub fn run_with_profile(
             profile = gate.explain(&base, suite, scenario, progress)?;
         }
         if paired {
-            let (_, metrics) = paired_metrics(plan.method.paired(), &suite.info.vocabulary)?;
-            let scenario = std::path::absolute(plan.method.paired())?;
-            let arm = |program: &Program| Arm {
-                program: suite.placed(program),
-                scenario: scenario.clone(),
-                world: None,
-            };
-            let pair = Pair { base: arm(&base.program), head: arm(&suite.program), metrics };
-            gate.paired = Some(paired::compare(&pair, blocks, seed, progress)?);
+            let sides = Sides::prepare(suite, &base, plan.method.paired(), progress)?;
+            let extent = Extent { blocks_min: blocks, time_max: limit.max_time };
+            let mut comparison = paired::compare(&sides.pair, extent, seed, progress)?;
+            sides.annotate(suite, &mut comparison);
+            gate.paired = Some(comparison);
         }
     }
     if gate.exact.is_empty() && gate.counts.is_none() && gate.paired.is_none() {

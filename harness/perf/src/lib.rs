@@ -31,7 +31,7 @@
 //! # Ok::<(), regatta_perf::Error>(())
 //! ```
 //!
-//! The rule of the gate also judges figures that you measured yourself, in blocks of three trials:
+//! The rule of the gate also judges figures that you measured yourself, in blocks with one trial of each build:
 //!
 //! ```
 //! use regatta_perf::tiers::rule::{Series, judge};
@@ -41,8 +41,8 @@
 //! let metric = Metric { name: "p50_us".into(), higher_is_better: false, threshold: 0.08, level: Level::Block };
 //! let series = Series {
 //!     base: [30.1, 29.8, 30.4, 29.9].repeat(3),
-//!     copy: [29.9, 30.0, 30.3, 30.0].repeat(3),
 //!     head: [36.2, 35.7, 36.1, 36.4].repeat(3),
+//!     ..Series::default()
 //! };
 //!
 //! let results = judge(&[metric], vec![series], &[]);
@@ -56,7 +56,7 @@
 //! | [`report`] | benchmarks, gates and self-tests as text, Markdown, HTML and JUnit | all below |
 //! | [`gate`] | decides whether a build may replace another one | `tiers`, `profile`, `self_test` |
 //! | `explain` | adds the call paths that have grown to the result of a gate | `profile` |
-//! | [`self_test`] | false-positive rate and resolution of the gate | `tiers` |
+//! | [`self_test`] | how often the gate is wrong on this machine | `tiers` |
 //! | [`mod@bench`] | load scenarios in rounds | `trial` |
 //! | [`profile`] | what has grown between two builds, by call path | `tiers` |
 //! | [`tiers`] | three ways to compare two builds | `trial`, `stats` |

@@ -6,6 +6,9 @@
 //! Up to version 2, the response times of a benchmark left lost requests out. They are converted too.
 //! The times of each interval stay as they were measured.
 //!
+//! Up to version 3, a rate that had fallen by half counted as 100 % worse. It now counts as 50 % worse. The verdicts of a gate
+//! stay those of the rule that gave them, and a self-test before version 3 gets a note that it has tested that rule.
+//!
 //! What the first shape lacks:
 //!
 //! - `bench`: a scenario is named only by its folder and name, so it matches the one scenario of another run whose path
@@ -23,13 +26,13 @@ use std::path::Path;
 
 use regatta_scenario::document::format::Earlier;
 use regatta_scenario::document::lost::LOST;
-use regatta_scenario::document::{Figures, Percentiles};
+use regatta_scenario::document::{FIGURES, Figures, Percentiles};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::bench::{Benchmark, LoadResult, Spread};
 use crate::results::{MANIFEST, format_of};
-use crate::self_test::{AllSelfTests, Decisions, SelfTest};
+use crate::self_test::{AllSelfTests, Decisions, EARLIER_RULE, SelfTest};
 
 pub(crate) fn benchmark(benchmark: &mut Earlier<'_>) {
     if is_first_shape(benchmark) {
@@ -39,12 +42,26 @@ pub(crate) fn benchmark(benchmark: &mut Earlier<'_>) {
         benchmark.each("/loads", load);
     }
 
-    if let Ok(mut stored) = Benchmark::deserialize(benchmark.get(""))
+    benchmark.each("/comparison/changes", |change| {
+        if FIGURES.iter().any(|it| it.higher_is_better == Some(true) && change.get("/figure") == it.name) {
+            as_decrease(change, "/worse");
+        }
+    });
+
+    if benchmark.version() <= 2
+        && let Ok(mut stored) = Benchmark::deserialize(benchmark.get(""))
         && stored.loads.iter().any(|load| load.lost_share().max > 0.0)
     {
         stored.loads.iter_mut().for_each(count_lost);
         leave_out_wrong_changes(&mut stored);
         benchmark.set("", json!(stored));
+    }
+}
+
+/// Converts how much higher the earlier rate was into how much lower the later rate is.
+fn as_decrease(document: &mut Earlier<'_>, place: &str) {
+    if let Some(share) = document.get(place).as_f64() {
+        document.set(place, share / (1.0 + share));
     }
 }
 
@@ -126,6 +143,18 @@ pub(crate) fn gate(gate: &mut Earlier<'_>) {
         decisions(gate, "/collected/count", "/self_test/all/identical");
     }
 
+    for round in ["/paired/metrics", "/paired/second_round"] {
+        gate.each(round, |result| {
+            if result.get("/metric/higher_is_better") == true {
+                for interval in ["worse", "copy_worse"] {
+                    ["estimate", "lower", "upper"]
+                        .iter()
+                        .for_each(|end| as_decrease(result, &format!("/{interval}/{end}")));
+                }
+            }
+        });
+    }
+
     if let Some(mut test) = gate.take("/self_test") {
         // A program never puts a later self-test into an earlier gate; the reader refuses what is damaged.
         let _ = format_of::<SelfTest>().upgrade(&mut test, None);
@@ -134,6 +163,10 @@ pub(crate) fn gate(gate: &mut Earlier<'_>) {
 }
 
 pub(crate) fn self_test(test: &mut Earlier<'_>) {
+    if let Some(mut unsupported) = test.get("/unsupported").as_array().cloned() {
+        unsupported.push(EARLIER_RULE.into());
+        test.set("/unsupported", unsupported);
+    }
     if !is_first_shape(test) {
         return;
     }
@@ -157,7 +190,7 @@ pub(crate) fn self_test(test: &mut Earlier<'_>) {
 }
 
 /// The decisions of all self-tests, which the first shape has in a file beside the latest one, with a line for each.
-pub(crate) fn all_self_tests(latest: &Path) -> Option<AllSelfTests> {
+fn all_self_tests(latest: &Path) -> Option<AllSelfTests> {
     let mut all = AllSelfTests::default();
     for line in lines(&latest.with_extension("jsonl")) {
         all.self_tests += 1;

@@ -16,6 +16,8 @@ mod exports;
 mod files;
 mod folder;
 mod forget;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod gate_programs;
 mod init;
 mod init_versions;
 mod linear;

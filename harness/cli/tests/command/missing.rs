@@ -147,7 +147,8 @@ fn a_benchmark_shows_the_loss_first_and_more_of_it_is_a_regression() {
     folder.write(FILE, lossy(""));
 
     let text = ends(&folder, &format!("bench --rounds 1 --save loses --baseline waits {REPORTS}"), 3, &[]);
-    let p99 = text.lines().find(|line| line.contains("p99, µs")).expect("a row");
+    let p99 =
+        text.lines().find(|line| line.contains("too few rounds") && line.contains(" p99 ")).expect("a row");
     assert!(p99.split_whitespace().rev().take(2).eq(["-", "lost"]), "{p99}");
     assert_loss_comes_first(&folder, text, "Latency");
 
@@ -161,6 +162,47 @@ fn a_benchmark_shows_the_loss_first_and_more_of_it_is_a_regression() {
     ends(&folder, "bench --stored loses --baseline waits", 3, &[]);
     ends(&folder, "bench --stored loses --baseline loses", 0, &["loses requests"]);
     ends(&folder, "bench --stored waits --baseline loses", 0, &["improved"]);
+}
+
+#[test]
+fn a_comparison_with_another_load_says_what_differs() {
+    let closed = |keys: &str| stalling(KEEPS, "1ms", &format!("model = 'closed', messages = 20, {keys}"), "");
+    let folder = project(&closed("in_flight = 1"));
+    ends(&folder, "bench --rounds 1 --save one", 0, &[]);
+    assert!(!ends(&folder, "bench --rounds 1 --baseline one", 0, &[]).contains("not the same load"));
+
+    folder
+        .write(FILE, closed("in_flight = 8, payload = '1KiB'").replace("latency = '1ms'", "latency = '2ms'"));
+    let differs = "ask is not the same load as in one: `in_flight` was 1 and is 8";
+    let all = format!("{differs}, `payload` was not set and is \"1KiB\", `network` has changed");
+    ends(&folder, "bench --rounds 1 --baseline one --save eight", 0, &[&all]);
+    ends(&folder, "bench --stored eight --baseline one", 0, &[&all]);
+
+    std::fs::remove_dir_all(folder.path().join("results/runs/one/files")).expect("removed");
+    ends(&folder, "bench --stored eight --baseline one", 0, &[differs]);
+}
+
+#[test]
+fn an_exact_gate_on_a_figure_that_is_not_measured_cannot_be_accepted() {
+    let folder = project(&steady("gate = [{ metric = 'ask.out_of_order', exact = true }]"));
+    ends(&folder, "gate --accept", 2, &["`ask.out_of_order` cannot be gated in `sim`"]);
+    assert!(!folder.path().join("results/exact").exists());
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells what another process uses")]
+fn with_a_process_for_each_node_a_benchmark_says_whose_costs_it_shows() {
+    let scenario =
+        stalling(KEEPS, "1ms", "model = 'closed', messages = 200", "").replace("['sim']", "['process']");
+    let folder = project(&scenario.replace("network = { default = { latency = '1ms' } }", ""));
+    ends(&folder, "bench --rounds 1 --json r.json", 0, &["Nodes under load", "  the sender  "]);
+
+    let document = json_of(&folder, "r.json");
+    let median = |name: &str| document["loads"][0]["figures"][name]["median"].as_f64().expect(name);
+    assert!(
+        median("n2.cpu_us_per_request") > 0.0 && median("n.memory_mib") > median("n2.memory_mib"),
+        "{document}"
+    );
 }
 
 #[test]

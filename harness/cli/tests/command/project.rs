@@ -158,7 +158,7 @@ impl Project {
         fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o755)).expect("it may be run");
     }
 
-    /// A gate against the commit before the last, with one block: enough to see which programs it compares.
+    /// A gate against the commit before the last, which decides at its first look because the figures never vary.
     fn short_gate(&self) -> Command {
         self.regatta(&["gate", "--base", "HEAD~1", "--blocks", "1", "--json", "-"])
     }
@@ -394,13 +394,7 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
         gate.env("GIT_INDEX_FILE", &index);
         let output =
             gate.envs(platform.map(|platform| ("CARGO_BUILD_TARGET", platform))).output().expect("it runs");
-        // The host of a virtual machine can make any gate inconclusive.
-        let is_disturbed = output.status.code() == Some(2) && text(&output).contains("the host took");
-        assert!(
-            is_disturbed || output.status.code() == Some(code),
-            "{base} on {platform:?}: {}",
-            text(&output)
-        );
+        assert_eq!(output.status.code(), Some(code), "{base} on {platform:?}: {}", text(&output));
         let metric = &document(&output)["paired"]["metrics"][0];
         assert_eq!(metric["series"]["base"][0].as_f64(), Some(work), "{base} on {platform:?}: {metric}");
         assert_eq!(metric["series"]["head"][0].as_f64(), Some(130.0), "{metric}");

@@ -134,10 +134,29 @@ fn documents(project: &Folder) -> Vec<(Value, Value)> {
     ]
 }
 
+/// A stored value, unless it says how much worse a rate is. If the base's is higher by `x`, the head's is lower by `x / (1 + x)`.
+fn in_todays_terms(stored: &Value, place: &str, value: &Value) -> Value {
+    let result = place
+        .split_once("/worse/")
+        .or(place.split_once("/copy_worse/"))
+        .and_then(|(result, _)| stored.pointer(result));
+    match value.as_f64() {
+        Some(higher) if result.is_some_and(|it| it["metric"]["higher_is_better"] == true) => {
+            json!(higher / (1.0 + higher))
+        }
+        _ => value.clone(),
+    }
+}
+
 #[track_caller]
 fn assert_keeps_every_field(stored: &Value, now: &Value) {
     for (place, value) in leaves(stored, "").iter().filter(|(place, _)| !place.ends_with("/schema")) {
-        assert!(now.pointer(place).is_some_and(|now| is_same(now, value)), "{place} of {}", stored["schema"]);
+        let value = in_todays_terms(stored, place, value);
+        assert!(
+            now.pointer(place).is_some_and(|now| is_same(now, &value)),
+            "{place} of {}",
+            stored["schema"]
+        );
     }
 }
 
@@ -145,7 +164,7 @@ fn assert_keeps_every_field(stored: &Value, now: &Value) {
 fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
     for (stored, now) in documents(&project("9403cfb")) {
         let schema = stored["schema"].as_str().expect("a schema");
-        let today = if schema.contains("self-test") { "/2" } else { "/3" };
+        let today = if schema.contains("self-test") { "/3" } else { "/4" };
         assert_eq!(now["schema"], schema.replace("/1", today));
         assert_keeps_every_field(&stored, &now);
     }
@@ -182,6 +201,7 @@ fn every_value_that_d55e2d3_stored_is_read() {
             if place == "/scenario" || left_out.iter().any(|part| place.contains(part)) {
                 continue;
             }
+            let value = in_todays_terms(&stored, &place, &value);
             let found = unclaimed.iter().position(|(_, now)| is_same(now, &value));
             unclaimed.swap_remove(found.unwrap_or_else(|| panic!("{place} of {} is lost", stored["schema"])));
         }
@@ -208,7 +228,11 @@ fn a_gate_and_a_self_test_of_d55e2d3_get_what_it_stored_beside_them() {
     assert_eq!((test.all.self_tests, test.all.identical.count), (2, 200));
     test.store(&project.path().join("results")).expect("stored");
     let all = read::<SelfTest>(&self_test_file(&project)).all;
-    assert_eq!((all.self_tests, all.identical.count), (3, 305), "the lines of the old file count once");
+    assert_eq!(
+        (all.self_tests, all.identical.count),
+        (1, 105),
+        "the decisions of an earlier rule are not carried on"
+    );
 }
 
 #[test]
@@ -244,7 +268,7 @@ fn every_verdict_of_a_gate_of_d55e2d3_is_read() {
     );
     let page = gate.report().html();
     for part in
-        ["rustc 1.90", "it timed out", "it varies", "50.00 %", "malloc", "1 false positives in 400 decisions"]
+        ["rustc 1.90", "it timed out", "it varies", "50.00 %", "malloc", "1 false alarms in 400 decisions"]
     {
         assert!(page.contains(part), "{part}");
     }
@@ -277,7 +301,7 @@ fn a_stored_scenario_that_check_refuses_is_replayed_with_a_warning() {
 #[test]
 fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
     let project = project("d55e2d3");
-    ends(&project, "bench --stored before", 0, "Latency, µs");
+    ends(&project, "bench --stored before", 0, "Latency");
     let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572"].map(self::project);
     let [second, third, fourth, fifth, sixth] =
         projects.each_ref().map(|project| project.path().join("results/runs/before").display().to_string());
@@ -295,12 +319,8 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&sixth, "before"),
     ];
     for (baseline, run) in pairs {
-        let report = ends(
-            &project,
-            &format!("bench --stored {run} --baseline {baseline}"),
-            0,
-            "load/latency  p50, µs",
-        );
+        let report =
+            ends(&project, &format!("bench --stored {run} --baseline {baseline}"), 0, "load/latency  p50");
         assert!(!report.contains("load/latency (not in"), "{report}");
     }
 
@@ -322,7 +342,7 @@ fn the_report_of_a_stored_run_is_that_of_its_format() {
 
         project.write("results/runs/gate/manifest.json", r#"{"schema":"regatta.gate/9"}"#);
         let refusal = report("gate").expect_err("a later version").to_string();
-        assert!(refusal.contains("reads up to `regatta.gate/3`"), "{refusal}");
+        assert!(refusal.contains("reads up to `regatta.gate/4`"), "{refusal}");
     }
 }
 
@@ -367,7 +387,7 @@ fn a_document_without_a_schema_is_of_version_1() {
             document.as_object_mut().expect("an object").remove("schema");
             project.write(file, document.to_string());
         }
-        ends(&project, "bench --stored before", 0, "Latency, µs");
+        ends(&project, "bench --stored before", 0, "Latency");
         ends(&project, "replay fail-leader@sim-1", 1, "expectation `one-leader`");
     }
 }

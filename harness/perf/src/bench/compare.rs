@@ -10,12 +10,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use regatta_scenario::document::FIGURES;
+use regatta_scenario::document::FigureInfo;
 use regatta_scenario::document::lost::{self, LOST};
 use serde::{Deserialize, Serialize};
 
+use super::settings::evident_differences;
 use super::{Benchmark, LoadResult, Spread};
-use crate::stats::times_worse;
+use crate::stats::worse_by;
 
 /// The [`Change::figure`] of a load's [share of lost requests](LoadResult::lost_share).
 pub const LOST_SHARE: &str = "lost_share";
@@ -33,7 +34,8 @@ pub struct Comparison {
     pub revision: String,
     /// Each figure of each load that both runs have. If either run has lost requests, the first is `lost_share`.
     pub changes: Vec<Change>,
-    /// Loads that only one of the runs has, and figures that only the stored run has.
+    /// Loads that only one of the runs has, and figures that only the stored run has. An entry that begins with `differs: `
+    /// is about a load that both runs have, with other settings.
     pub unmatched: Vec<String>,
     /// Distributions of response times in the stored run, by load, as in [`LoadResult`].
     pub distributions: BTreeMap<String, Vec<(f64, f64)>>,
@@ -51,7 +53,7 @@ pub struct Change {
     pub before: Spread,
     /// Now.
     pub now: Spread,
-    /// How much worse the median is, as a share; negative is better. Lost if only this run has a loss or a lost time, and
+    /// How much worse the median is, as a share of the stored one; negative is better. Lost if only this run has a loss or a lost time, and
     /// -1 if only the stored run has.
     #[serde(with = "lost")]
     #[cfg_attr(test, schemars(with = "lost::Figure"))]
@@ -88,6 +90,7 @@ impl Benchmark {
     pub fn compare(&mut self, baseline: &Self) {
         let mut changes = Vec::new();
         let mut unmatched = Vec::new();
+        let mut matched = Vec::new();
         let mut distributions: BTreeMap<_, _> =
             baseline.loads.iter().map(|load| (load.title(), load.distribution.clone())).collect();
         let mut left: Vec<&LoadResult> = baseline.loads.iter().collect();
@@ -97,6 +100,7 @@ impl Benchmark {
                 unmatched.push(format!("{} (not in {})", now.title(), baseline.name));
                 continue;
             };
+            matched.push((before, now));
             changes.extend(compare_loss(before, now));
             changes.extend(compare(before, now));
             let gone = gone(before, now)
@@ -108,13 +112,18 @@ impl Benchmark {
         }
         unmatched.extend(left.iter().map(|before| format!("{} (only in {})", before.title(), baseline.name)));
 
-        self.comparison = Some(Comparison {
+        let mut comparison = Comparison {
             baseline: baseline.name.clone(),
             revision: baseline.origin.revision.clone(),
             changes,
             unmatched,
             distributions,
-        });
+        };
+        for (before, now) in matched {
+            comparison.set_differences(now, &evident_differences(before, now));
+            comparison.note_earlier_search(before, now);
+        }
+        self.comparison = Some(comparison);
     }
 
     /// The load of another run that is the same as this one of ours.
@@ -165,7 +174,7 @@ fn compare_loss(before: &LoadResult, now: &LoadResult) -> Option<Change> {
 
 /// The figures that the stored run has, and this one has not. A search whose goal is never met has the rate 0.
 fn gone<'a>(before: &'a LoadResult, now: &'a LoadResult) -> impl Iterator<Item = &'static str> + 'a {
-    FIGURES.iter().filter_map(|figure| {
+    FigureInfo::all().filter_map(|figure| {
         let higher_is_better = figure.higher_is_better?;
         let is_gone = now.median(figure.name).is_none_or(|is| higher_is_better && is == 0.0);
         (before.median(figure.name)? > 0.0 && is_gone).then_some(figure.name)
@@ -173,14 +182,14 @@ fn gone<'a>(before: &'a LoadResult, now: &'a LoadResult) -> impl Iterator<Item =
 }
 
 fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
-    let changes = FIGURES.iter().filter_map(|figure| {
+    let changes = FigureInfo::all().filter_map(|figure| {
         let higher_is_better = figure.higher_is_better?;
         let (was, is) = (*before.figures.get(figure.name)?, *now.figures.get(figure.name)?);
-        let ratio = match (was.median, is.median) {
-            (LOST, LOST) => 1.0,
-            (LOST, _) => 0.0,
+        let worse = match (was.median, is.median) {
+            (LOST, LOST) => 0.0,
+            (LOST, _) => -1.0,
             (_, LOST) => LOST,
-            (was, is) => times_worse(was, is, higher_is_better)?,
+            (was, is) => worse_by(was, is, higher_is_better)?,
         };
         let (earlier, later) = (before.bounds(figure.name)?, now.bounds(figure.name)?);
         let rounds = if before.rounds.min(now.rounds) < ROUNDS_MIN {
@@ -193,7 +202,7 @@ fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
             Rounds::Worse
         };
         let (load, figure) = (now.title(), figure.name.to_owned());
-        Some(Change { load, figure, before: was, now: is, worse: ratio - 1.0, rounds })
+        Some(Change { load, figure, before: was, now: is, worse, rounds })
     });
     changes.collect()
 }
@@ -218,7 +227,7 @@ mod tests {
         let changes = compare(&a, &b);
         assert_eq!((changes[0].rounds, changes[1].rounds), (Rounds::Better, Rounds::Worse));
         assert!(
-            (changes[0].worse + 0.2).abs() < 1e-9 && (changes[1].worse - 0.25).abs() < 1e-9,
+            (changes[0].worse + 0.25).abs() < 1e-9 && (changes[1].worse - 0.25).abs() < 1e-9,
             "{changes:?}"
         );
         let near = load(3, &[("rate", [105.0, 106.0, 107.0])]);

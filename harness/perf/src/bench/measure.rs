@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use regatta_scenario::document::ScenarioResult;
 use regatta_scenario::random::Random;
-use regatta_scenario::{self as scenario, Scenario, Vocabulary, World};
+use regatta_scenario::{self as scenario, BuildCommand, Scenario, Vocabulary, World};
 
 use super::Benchmark;
 use super::merge::merge;
@@ -64,7 +64,13 @@ pub fn measure(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Measurement, Error> {
-    let files = plan.files(&suite.info.vocabulary)?;
+    let (files, cells) = plan.files(&suite.info.vocabulary)?;
+    // Each run builds too, but a first build may take longer than a run is given.
+    for command in BuildCommand::all(&cells) {
+        progress(&format!("building: {command}"));
+        suite.program.build(command)?;
+    }
+
     let monitor = HealthMonitor::start();
     let mut random = Random::apart(plan.seed, "bench");
     let filter = plan.filter.iter().flat_map(|text| ["--filter", text]);
@@ -116,14 +122,19 @@ pub fn measure(
     Ok(Measurement { benchmark, runs, files })
 }
 
+/// A scenario file with its timeout.
+type TimedFile = (PathBuf, Duration);
+
 impl Plan {
-    /// The files to run, each with a timeout for all its cells together.
-    fn files(&self, vocabulary: &Vocabulary) -> Result<Vec<(PathBuf, Duration)>, Error> {
+    /// The files to run, each with a timeout for all its cells together; and those cells.
+    fn files(&self, vocabulary: &Vocabulary) -> Result<(Vec<TimedFile>, Vec<Scenario>), Error> {
         let mut files = Vec::new();
+        let mut selected = Vec::new();
         for file in scenario::discover(&self.paths)? {
-            let cells = scenario::load(&file, vocabulary).map_err(Error::Scenario)?;
-            let time: Duration =
-                cells.iter().filter(|cell| self.selects(cell)).map(|cell| cell.timeout).sum();
+            let mut cells = scenario::load(&file, vocabulary).map_err(Error::Scenario)?;
+            cells.retain(|cell| self.selects(cell));
+            let time: Duration = cells.iter().map(|cell| cell.timeout).sum();
+            selected.extend(cells);
             if !time.is_zero() {
                 files.push((std::path::absolute(file)?, time + STARTUP_TIME));
             }
@@ -134,7 +145,7 @@ impl Plan {
             let help = if self.long { "" } else { "; one that is tagged `long` needs --long" };
             return Err(format!("no scenario with a load to run{}{help}", filter.unwrap_or_default()).into());
         }
-        Ok(files)
+        Ok((files, selected))
     }
 
     fn selects(&self, cell: &Scenario) -> bool {

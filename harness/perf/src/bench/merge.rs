@@ -8,7 +8,7 @@ use regatta_scenario::document::{
     read_log, read_lost,
 };
 
-use super::{CORES, FAILED, HINDERED, LoadResult, MEMORY_KIB, Moment, Spread};
+use super::{CORES, FAILED, HINDERED, LoadResult, MEMORY_KIB, Moment, P95, Spread};
 
 /// Points of a distribution per halving of the share above.
 const POINTS_PER_HALVING: u32 = 4;
@@ -98,7 +98,13 @@ fn distribution(times: &Histogram<u64>, lost: u64) -> Vec<(f64, f64)> {
     let points = times.iter_quantiles(POINTS_PER_HALVING);
     let points = points
         .map(|point| (point.quantile_iterated_to() * answered_share, point.value_iterated_to() as f64 / 1e3));
-    points.filter(|(quantile, _)| (1.0 - quantile) * requests >= 1.0).collect()
+    let mut points: Vec<_> = points.filter(|(quantile, _)| (1.0 - quantile) * requests >= 1.0).collect();
+
+    let p95_us = Percentiles::at(times, lost, 950);
+    if p95_us.is_normal() {
+        points.insert(points.partition_point(|(quantile, _)| *quantile < P95), (P95, p95_us));
+    }
+    points
 }
 
 /// The faults during the measurement of a load, in seconds from its start.

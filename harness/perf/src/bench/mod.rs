@@ -10,25 +10,30 @@
 // | `measure` | runs the scenarios, round by round, in random order |
 // | `merge` | one result per load from all its rounds |
 // | `compare` | the changes since a stored run |
+// | `settings` | how the loads of two runs differ |
 // | `store` | writes and reads the folder of a run |
 
 mod compare;
 mod measure;
 mod merge;
+mod settings;
 pub mod store;
 
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::format::Upgrade;
-use regatta_scenario::document::{Figures, MARGINS, Percentiles, Stall, Stretch, interval_ends, lost};
+use regatta_scenario::document::{
+    Figures, FiguresJson, MARGINS, P95_US, Percentiles, Stall, Stretch, interval_ends, lost,
+};
 use regatta_scenario::exit;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::results::{Document, Origin};
 use crate::stats::median;
 use crate::trial::Health;
 pub use compare::{Change, Comparison, LOST_SHARE, Rounds};
 pub use measure::{Measurement, Plan, measure};
+pub use settings::ScenarioFiles;
 
 /// The result of a benchmark.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -69,7 +74,7 @@ impl Benchmark {
 }
 
 impl Document for Benchmark {
-    const SCHEMA: &'static str = "regatta.bench/3";
+    const SCHEMA: &'static str = "regatta.bench/4";
     const UPGRADE: Upgrade = crate::upgrade::benchmark;
 }
 
@@ -104,9 +109,19 @@ pub struct LoadResult {
     /// Faults during that round, in seconds from the start of the measurement.
     pub faults: Vec<Stretch>,
     /// The rates or numbers in flight that a search or curve tried in that round.
+    #[serde(serialize_with = "write_steps", deserialize_with = "read_steps")]
+    #[cfg_attr(test, schemars(with = "Vec<FiguresJson>"))]
     pub steps: Vec<Figures>,
     /// The index in `steps` of the knee of a curve.
     pub knee: Option<usize>,
+}
+
+fn write_steps<S: Serializer>(steps: &[Figures], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(steps.iter().cloned().map(FiguresJson))
+}
+
+fn read_steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Figures>, D::Error> {
+    Ok(Vec::<FiguresJson>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
 }
 
 /// A figure over the rounds.
@@ -138,6 +153,8 @@ impl Spread {
     }
 }
 
+/// The quantile of [`P95_US`].
+const P95: f64 = 0.95;
 /// What the name of a figure begins with that counts one kind of failure.
 const FAILED: &str = "failed: ";
 /// The same for a kind of hindrance.
@@ -169,6 +186,14 @@ impl LoadResult {
     #[must_use]
     pub fn median(&self, figure: &str) -> Option<f64> {
         self.figures.get(figure).map(|spread| spread.median)
+    }
+
+    /// The 95th percentile of the response times of all rounds, which [`times`](Self::times) has no field for.
+    pub(crate) fn p95_us(&self) -> Option<f64> {
+        let point = self.distribution.iter().find(|(quantile, _)| *quantile == P95);
+        // The distribution ends where the lost requests begin.
+        let is_lost = self.times?.p99_us == lost::LOST && self.figures.contains_key(P95_US);
+        point.map(|(_, us)| *us).or(is_lost.then_some(lost::LOST))
     }
 
     /// The median margin of a figure, if a search has estimated that figure.

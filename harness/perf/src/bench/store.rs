@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use regatta_scenario::files;
 use regatta_text::name_text;
 
-use super::{Benchmark, Measurement};
+use super::{Benchmark, Measurement, ScenarioFiles};
 use crate::error::Error;
 use crate::results::{self, MANIFEST, RunFolder, replaced_folder, run_folder, write_lines, write_text};
 
@@ -56,7 +56,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     for (round, run) in &measurement.runs {
         let mut run = run.clone();
         for (load, figures) in &mut run.figures {
-            let log = std::mem::take(&mut figures.log);
+            let log = figures.take_log();
             if !log.is_empty() {
                 let path = format!("hlog/{}.{round}.hlog", log_name(&run.name, &run.cell, load));
                 write_text(&folder.join(path), &log)?;
@@ -66,7 +66,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     }
     write_lines(&folder.join("runs.jsonl"), lines.into_iter())?;
     for (name, file) in &measurement.files {
-        files::write(&folder.join(format!("files/{name}.toml")), fs::read(file)?)?;
+        files::write(&scenario_file(folder, name), fs::read(file)?)?;
     }
     measurement.report().store(folder)?;
     results::write(&folder.join(MANIFEST), &measurement.benchmark)
@@ -93,7 +93,7 @@ fn log_name(scenario: &str, cell: &str, load: &str) -> String {
 /// # Errors
 /// There is no such run; the message lists those that exist. Or the run is damaged, or of a later version.
 pub fn read(results: &Path, name: &str) -> Result<Benchmark, Error> {
-    for folder in [run_folder(results, name), replaced_folder(results, name), PathBuf::from(name)] {
+    for folder in places(results, name) {
         if let Some(benchmark) = results::read(&folder.join(MANIFEST)).map_err(Error::of_document)? {
             return Ok(benchmark);
         }
@@ -101,6 +101,24 @@ pub fn read(results: &Path, name: &str) -> Result<Benchmark, Error> {
     let names = names(results);
     let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     Err(format!("no stored run `{name}`; stored runs: {names}").into())
+}
+
+/// The scenario files of a stored benchmark, as far as it still has them.
+#[must_use]
+pub fn files(results: &Path, name: &str) -> ScenarioFiles {
+    let folder =
+        places(results, name).into_iter().find(|folder| folder.join(MANIFEST).exists()).unwrap_or_default();
+    let loads = read(results, name).into_iter().flat_map(|benchmark| benchmark.loads);
+    ScenarioFiles::read(loads.map(|load| (load.scenario.clone(), scenario_file(&folder, &load.scenario))))
+}
+
+/// The folders in which a run may be, in the order in which they count.
+fn places(results: &Path, name: &str) -> [PathBuf; 3] {
+    [run_folder(results, name), replaced_folder(results, name), PathBuf::from(name)]
+}
+
+fn scenario_file(folder: &Path, scenario: &str) -> PathBuf {
+    folder.join(format!("files/{scenario}.toml"))
 }
 
 /// The names of the stored benchmarks that this version can read.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use regatta_scenario::document::FIGURES;
+use regatta_scenario::document::FigureInfo;
 use regatta_scenario::document::lost::LOST;
 use serde_json::{Map, Value, json};
 
@@ -64,7 +64,7 @@ impl Measures {
 impl From<&Benchmark> for Measures {
     fn from(benchmark: &Benchmark) -> Self {
         let mut measures = Self::default();
-        let figures = FIGURES.iter().filter(|it| it.higher_is_better.is_some() || it.name == "errors");
+        let figures = FigureInfo::all().filter(|it| it.higher_is_better.is_some() || it.name == "errors");
         for load in &benchmark.loads {
             for (name, spread) in figures.clone().filter_map(|it| Some((it.name, load.bounds(it.name)?))) {
                 measures.add(&format!("{} in {}", load.title(), load.world), name, spread);

@@ -1,11 +1,13 @@
 //! The report of a benchmark: lost requests first; then latency, throughput and costs apart, each figure with its range.
 
-use regatta_scenario::World;
 use regatta_scenario::document::lost::LOST;
-use regatta_scenario::document::{FIGURES, Figures, Stall, Stretch};
+use regatta_scenario::document::{FigureInfo, Figures, P95_US, SATURATION_RATE, Stall, Stretch, time_text};
+use regatta_scenario::model::NodeFigure;
+use regatta_scenario::{Words, World};
 use regatta_text::plural;
 
-use super::number::{change, figure, figure_or_dash, short};
+use super::chart::TIME_AXIS;
+use super::number::{change, figure, figure_or_dash, named_figure, short, time_or_dash};
 use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
 use crate::bench::{Benchmark, Change, Comparison, LOST_SHARE, LoadResult, Moment, Rounds, Spread};
 
@@ -84,8 +86,7 @@ impl Benchmark {
     /// A test for each load, and one for each run without figures. A baseline with nothing to compare is one too.
     fn tests(&self) -> Section {
         let measured = self.loads.iter().map(|load| {
-            let figures = FIGURES
-                .iter()
+            let figures = FigureInfo::all()
                 .filter_map(|of| Some(format!("{}: {}", of.name, figure(load.median(of.name)?))));
             let cells = ["measured".to_owned(), load.title(), load.rounds.to_string()];
             Row { details: figures.collect(), ..Row::new(cells) }
@@ -97,7 +98,7 @@ impl Benchmark {
         let unmatched = self.comparison.iter().flat_map(|comparison| {
             let status = if comparison.changes.is_empty() { Status::Inconclusive } else { Status::Warning };
             let cells = |what: &String| ["not compared".to_owned(), what.clone(), "0".to_owned()];
-            comparison.unmatched.iter().map(move |what| Row { status, ..Row::new(cells(what)) })
+            comparison.left_out().map(move |what| Row { status, ..Row::new(cells(what)) })
         });
 
         let rows = measured.chain(failed).chain(unmatched);
@@ -125,13 +126,22 @@ impl Benchmark {
     fn latency(&self) -> Section {
         let rows = self.loads(true).filter_map(|load| {
             let times = load.times?;
-            let us = [times.p50_us, times.p90_us, times.p99_us, times.p999_us, times.max_us].map(figure);
-            let rounds = range(load.figures.get("p50_us"));
+            let us = [
+                Some(times.p50_us),
+                Some(times.p90_us),
+                load.p95_us(),
+                Some(times.p99_us),
+                Some(times.p999_us),
+                Some(times.max_us),
+            ]
+            .map(|us| us.map_or("-".to_owned(), time_text));
+            let rounds = range(load.figures.get("p50_us"), time_text);
             let counts = [times.count.to_string(), rounds];
             Some(Row::new([load.title(), how(load)].into_iter().chain(us).chain(counts)))
         });
-        let columns = ["load", "how", "p50", "p90", "p99", "p99.9", "max", "count", "p50 of each round"];
-        let mut section = Section::new("Latency, µs", &columns, 2, rows);
+        let columns =
+            ["load", "how", "p50", "p90", "p95", "p99", "p99.9", "max", "count", "p50 of each round"];
+        let mut section = Section::new("Latency", &columns, 2, rows);
         section.notes = self.stalls(true);
         section.charts.extend(self.distribution());
         let over_time = self.loads(true).filter(|load| load.over_time.len() > 1);
@@ -150,13 +160,16 @@ impl Benchmark {
                 load.title(),
                 how(load),
                 figure(rate.median) + &margin.unwrap_or_default(),
-                range(Some(rate)),
+                range(Some(rate), figure),
+                figure_or_dash(load.median(SATURATION_RATE)),
                 normalized,
-                figure_or_dash(load.median("p50_us")),
-                figure_or_dash(load.median("p99_us")),
+                time_or_dash(load.median("p50_us")),
+                time_or_dash(load.median(P95_US)),
+                time_or_dash(load.median("p99_us")),
             ]))
         });
-        let columns = ["load", "how", "rate", "of each round", "normalized", "p50, µs", "p99, µs"];
+        let columns =
+            ["load", "how", "rate", "of each round", "saturation", "normalized", "p50", "p95", "p99"];
         let mut section = Section::new("Throughput, messages or round trips a second", &columns, 2, rows);
         section.notes = self.stalls(false);
         section.charts.extend(self.loads(false).filter(|load| load.steps.len() > 1).map(steps_chart));
@@ -169,23 +182,39 @@ impl Benchmark {
         let rows = self.loads.iter().flat_map(|load| {
             load.usage().map(move |(node, cores, memory_kib)| {
                 let mebibytes = figure_or_dash(Some(memory_kib.median / 1024.0).filter(|it| *it > 0.0));
-                Row::new([load.title(), node.to_owned(), figure(cores.median), range(Some(cores)), mebibytes])
+                let per_request =
+                    time_or_dash(load.median(&format!("{node}.{}", NodeFigure::ProcessorTime.name())));
+                Row::new([
+                    load.title(),
+                    node.to_owned(),
+                    figure(cores.median),
+                    range(Some(cores), figure),
+                    per_request,
+                    mebibytes,
+                ])
             })
         });
-        Section::new("Nodes under load", &["load", "node", "cores", "of each round", "memory, MiB"], 2, rows)
+        let columns = ["load", "node", "cores", "of each round", "for a request", "memory, MiB"];
+        Section::new("Nodes under load", &columns, 2, rows)
     }
 
     fn costs(&self) -> Section {
         // Figures that no load has, such as bytes where the socket does not count them, have no column.
         let is_measured = |name: &str| self.loads.iter().any(|load| load.figures.contains_key(name));
         let costs: Vec<_> =
-            FIGURES.iter().filter(|figure| figure.is_cost() && is_measured(figure.name)).collect();
-        let rows = self.loads.iter().map(|load| {
-            let cells = costs.iter().map(|cost| load.median(cost.name).map_or("-".to_owned(), figure));
-            Row::new(std::iter::once(load.title()).chain(cells))
+            FigureInfo::all().filter(|figure| figure.is_cost() && is_measured(figure.name)).collect();
+        let loads =
+            self.loads.iter().filter(|load| costs.iter().any(|cost| load.figures.contains_key(cost.name)));
+        let rows = loads.map(|load| {
+            let process = if is_of_sender(load, "rss_peak_mib") { "the sender" } else { "all nodes" };
+            let cells = costs
+                .iter()
+                .map(|cost| load.median(cost.name).map_or("-".to_owned(), |it| named_figure(cost.name, it)));
+            Row::new([load.title(), process.to_owned()].into_iter().chain(cells))
         });
-        let columns: Vec<&str> = std::iter::once("load").chain(costs.iter().map(|cost| cost.title)).collect();
-        Section::new("Cost of a one-way message", &columns, 1, rows)
+        let columns: Vec<&str> =
+            ["load", "OS process of"].into_iter().chain(costs.iter().copied().map(title)).collect();
+        Section::new("Cost of a one-way message", &columns, 2, rows)
     }
 
     /// The distributions of all response times, and those of the stored run.
@@ -209,7 +238,7 @@ impl Benchmark {
         let nines = last.map(|quantile| -(1.0 - quantile).log10()).reduce(f64::max)?.ceil().max(1.0);
         let times = Scale::log(lines.iter().flat_map(|line| line.points.iter().map(|(_, us, _)| *us)));
         let quantiles = ("share of the requests that took at most this long", Scale::Nines(nines));
-        let mut chart = Chart::new("Response times", quantiles, ("µs", times), lines);
+        let mut chart = Chart::new("Response times", quantiles, (TIME_AXIS, times), lines);
         chart.note = "All rounds together. Each step to the right is ten times rarer.".to_owned();
         if self.loads(true).any(|load| load.lost_share().max > 0.0) {
             chart.note.push_str(" A line ends where the lost requests begin.");
@@ -233,8 +262,18 @@ fn how(load: &LoadResult) -> String {
     if load.world == World::Sim.to_string() { format!("{model}, virtual time") } else { model }
 }
 
-fn range(spread: Option<&Spread>) -> String {
-    spread.map_or("-".to_owned(), |spread| format!("{} to {}", figure(spread.min), figure(spread.max)))
+/// Whether a figure of a load describes only the OS process that sends.
+fn is_of_sender(load: &LoadResult, figure: &str) -> bool {
+    World::from_name(&load.world).is_some_and(|world| world.limits_to_sender(figure))
+}
+
+/// The name of a figure in a table, in which each time has its own unit.
+fn title(figure: &FigureInfo) -> &'static str {
+    figure.title.trim_end_matches(", µs")
+}
+
+fn range(spread: Option<&Spread>, shown: fn(f64) -> String) -> String {
+    spread.map_or("-".to_owned(), |spread| format!("{} to {}", shown(spread.min), shown(spread.max)))
 }
 
 fn over_time_chart(load: &LoadResult) -> Chart {
@@ -249,7 +288,7 @@ fn over_time_chart(load: &LoadResult) -> Chart {
         line("max", |moment| moment.times.max_us).muted(),
     ];
     let times = load.over_time.iter().flat_map(|moment| [moment.times.p50_us, moment.times.max_us]);
-    let times = ("µs", Scale::log(times));
+    let times = (TIME_AXIS, Scale::log(times));
     let title = format!("{} over time", load.title());
     let mut chart = Chart::new(title, ("seconds", Scale::Linear(0.0, end)), times, lines);
     chart.spans = fault_spans(load, end);
@@ -280,8 +319,7 @@ fn steps_chart(load: &LoadResult) -> Chart {
             in_flight => format!("{in_flight} in flight"),
         };
         let rate = figure(step.rate);
-        let [p50, p99] =
-            [step.p50_us, step.p99_us].map(|us| if us == LOST { figure(us) } else { figure(us) + " µs" });
+        let [p50, p99] = [step.p50_us, step.p99_us].map(time_text);
         format!("{offered}: {rate}/s, p50 {p50}, p99 {p99}, {} errors", step.errors)
     };
     let line = |name: &str, of: fn(&Figures) -> f64| {
@@ -289,27 +327,32 @@ fn steps_chart(load: &LoadResult) -> Chart {
         Line::new(name, if is_search { LineStyle::Dots } else { LineStyle::Dotted }, points)
     };
     let lines = vec![line("p50", |step| step.p50_us), line("p99", |step| step.p99_us)];
-    let rates = ("replies a second", Scale::from_zero(steps.iter().map(|step| step.rate)));
-    let times = ("µs", Scale::log(steps.iter().flat_map(|step| [step.p50_us, step.p99_us])));
+    let saturation = load.median(SATURATION_RATE);
+    let rates = ("replies a second", Scale::from_zero(steps.iter().map(|step| step.rate).chain(saturation)));
+    let times = (TIME_AXIS, Scale::log(steps.iter().flat_map(|step| [step.p50_us, step.p99_us])));
     let mut chart = Chart::new(format!("{} ({})", load.title(), how(load)), rates, times, lines);
     if let Some(knee) = load.knee.and_then(|index| load.steps.get(index)) {
         let name = format!("knee, {}/s", short(knee.rate));
         chart.markers.push(Marker { name, at: knee.rate, is_on_x: true });
         chart.note = "At the knee, the ratio of throughput to response time is highest.".to_owned();
     } else if is_search {
-        chart.note = "Each point is one trial of the search.".to_owned();
+        chart.note = "Each point is one load of the search.".to_owned();
+        let marker = |at| Marker { name: format!("saturation, {}/s", short(at)), at, is_on_x: true };
+        chart.markers.extend(saturation.map(marker));
     }
     chart.explain_lost();
     chart
 }
 
-/// A note for each load and figure that only one of two runs has.
+/// A note for each load and figure that only one of two runs has, and for each load that differs.
 fn not_compared(of: &Comparison) -> impl Iterator<Item = Note> {
     let nothing = of
         .changes
         .is_empty()
         .then(|| format!("nothing was compared: {} has none of these loads", of.baseline));
-    let each = of.unmatched.iter().map(|what| Note::new(Status::Warning, format!("not compared: {what}")));
+    let each =
+        of.left_out().map(|what| format!("not compared: {what}")).chain(of.differences().map(str::to_owned));
+    let each = each.map(|text| Note::new(Status::Warning, text));
     nothing.map(|text| Note::new(Status::Inconclusive, text)).into_iter().chain(each)
 }
 
@@ -324,12 +367,15 @@ fn comparison(of: &Comparison, loads: &[LoadResult]) -> Section {
             Rounds::Better => ("all rounds better", Status::Good),
             Rounds::Few => ("too few rounds", Status::Neutral),
         };
-        let title =
-            FIGURES.iter().find(|figure| figure.name == of.figure).map_or(&*of.figure, |figure| figure.title);
-        let [before, now] = [of.before.median, of.now.median].map(figure);
+        let title = FigureInfo::all()
+            .find(|figure| figure.name == of.figure)
+            .map_or(&*of.figure, |figure| title(figure));
+        let is_of_sender = loads.iter().any(|load| load.title() == of.load && is_of_sender(load, &of.figure));
+        let title = if is_of_sender { format!("sender's {title}") } else { title.to_owned() };
+        let [before, now] = [of.before.median, of.now.median].map(|value| named_figure(&of.figure, value));
         let has_ratio = of.before.median != LOST && of.now.median != LOST;
         let worse = if has_ratio { change(of.worse) } else { "-".to_owned() };
-        let cells = [rounds.to_owned(), of.load.clone(), title.to_owned(), before, now, worse];
+        let cells = [rounds.to_owned(), of.load.clone(), title, before, now, worse];
         Row { status, ..Row::new(cells) }
     };
     let title = format!("Compared with {} ({})", of.baseline, of.revision);
@@ -398,7 +444,7 @@ mod tests {
             (vec!["load/latency".to_owned()], vec!["load/saturation".to_owned()])
         );
         let text = report.text(false);
-        assert!(text.contains("27.00 to 33.00") && text.contains("not measured: load/x"), "{text}");
+        assert!(text.contains("27.0 µs to 33.0 µs") && text.contains("not measured: load/x"), "{text}");
         assert!(report.markdown().contains("| load/saturation | search, 256 in flight | 120.0 k |"));
     }
 
@@ -470,8 +516,23 @@ mod tests {
         search.figures.insert("normalized_rate".to_owned(), exactly(0.4826));
         search.figures.insert("normalized_rate_margin".to_owned(), exactly(0.046));
         let section = benchmark(vec![search, flood]).throughput();
-        let cells: Vec<&str> = section.rows.iter().map(|row| row.cells[4].as_str()).collect();
-        assert_eq!((section.columns[4].as_str(), &cells[..]), ("normalized", &["0.483 ± 4.6 %", "-"][..]));
+        let cells: Vec<&str> = section.rows.iter().map(|row| row.cells[5].as_str()).collect();
+        assert_eq!((section.columns[5].as_str(), &cells[..]), ("normalized", &["0.483 ± 4.6 %", "-"][..]));
+    }
+
+    #[test]
+    fn a_search_of_an_earlier_release_is_named_as_that() {
+        let mut search = load("search", "search", 0.0);
+        let before = benchmark(vec![search.clone()]);
+        search.figures.insert(SATURATION_RATE.to_owned(), search.figures["rate"]);
+
+        let mut now = benchmark(vec![search]);
+        now.compare(&before);
+        assert!(
+            now.report()
+                .text(false)
+                .contains("load/search was measured in run by the method of an earlier release")
+        );
     }
 
     #[test]

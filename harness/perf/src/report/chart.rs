@@ -6,13 +6,16 @@
 use maud::{Markup, html};
 
 use super::model::{Chart, Line, LineStyle, Marker, Scale};
-use super::number::short;
+use super::number::{short, short_time};
+
+/// The name of a vertical axis whose values are microseconds. Its ticks have units.
+pub(super) const TIME_AXIS: &str = "response time";
 
 /// The size of a chart in its own units; the page scales it.
 const WIDTH: f64 = 460.0;
 const HEIGHT: f64 = 280.0;
 /// The edges of the plot.
-const LEFT: f64 = 54.0;
+const LEFT: f64 = 70.0;
 const RIGHT: f64 = WIDTH - 14.0;
 const TOP: f64 = 14.0;
 const BOTTOM: f64 = HEIGHT - 42.0;
@@ -119,11 +122,12 @@ impl Chart {
                 }
                 svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) role="img" aria-label=(self.title) {
                     (self.axes())
-                    @for span in &self.spans {
+                    @for (index, span) in self.spans.iter().enumerate() {
                         @let (from, to) = (self.x(span.from), self.x(span.to));
                         rect.band x=(at(from)) y=(TOP) width=(at((to - from).max(1.5))) height=(BOTTOM - TOP) {
                             title { (span.name) }
                         }
+                        (span_label(index, from, &span.name))
                     }
                     @for marker in &self.markers { (self.marker(marker)) }
                     @for (class, line) in lines() { g class=(class) { (self.line(line)) } }
@@ -134,9 +138,7 @@ impl Chart {
                             @let shape = if line.style == LineStyle::Dots { "dot" } else { "stroke" };
                             li { span class=(format!("key {shape} {class}")) {} (line.name) }
                         }
-                        @if let Some(span) = self.spans.first() {
-                            li { span.key.band {} "fault: " (span.name) @if self.spans.len() > 1 { " and others" } }
-                        }
+                        @if !self.spans.is_empty() { li { span.key.band {} "fault" } }
                     }
                 }
             }
@@ -148,6 +150,7 @@ impl Chart {
         html! {
             @for (value, text) in self.y.1.ticks() {
                 @let y = self.y(value);
+                @let text = if self.y.0 == TIME_AXIS { short_time(value) } else { text };
                 line.grid x1=(LEFT) x2=(RIGHT) y1=(at(y)) y2=(at(y)) {}
                 text x=(LEFT - 6.0) y=(at(y + 4.0)) text-anchor="end" { (text) }
             }
@@ -192,6 +195,18 @@ impl Chart {
     }
 }
 
+/// The name of a span, at its start. Neighbours get different lines, so that their names do not cover each other.
+fn span_label(index: usize, from: f64, name: &str) -> Markup {
+    const LINES: usize = 4;
+    const LINE_HEIGHT: f64 = 14.0;
+    /// The room that a usual name needs.
+    const WIDTH: f64 = 70.0;
+
+    let y = TOP + LINE_HEIGHT * (1 + index % LINES) as f64;
+    let (x, anchor) = if from + WIDTH > RIGHT { (from - 3.0, "end") } else { (from + 3.0, "start") };
+    html! { text.axis x=(at(x)) y=(at(y)) text-anchor=(anchor) { (name) } }
+}
+
 /// The style class of a line.
 fn class(index: usize, line: &Line) -> String {
     if line.is_muted { "muted".to_owned() } else { format!("c{}", index % COLOURS) }
@@ -199,6 +214,7 @@ fn class(index: usize, line: &Line) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Span;
     use super::*;
 
     #[test]
@@ -216,6 +232,19 @@ mod tests {
         assert_eq!(texts(Scale::Log(10.0, 1_000.0)), ["10", "20", "50", "100", "200", "500", "1k"]);
         assert_eq!(texts(Scale::Nines(3.0)), ["0", "90 %", "99 %", "99.9 %"]);
         assert_eq!([short(0.05), short(1_500.0), short(2_000_000.0)], ["0.05", "1.5k", "2M"]);
+    }
+
+    #[test]
+    fn each_fault_has_its_name_and_each_time_its_unit() {
+        let span = |name: &str, from| Span { name: name.to_owned(), from, to: from + 1.0 };
+        let mut chart =
+            Chart::new("t", ("x", Scale::Linear(0.0, 9.0)), (TIME_AXIS, Scale::Log(100.0, 1e6)), Vec::new());
+        chart.spans = vec![span("latency", 1.0), span("pause", 4.0), span("loss", 8.0)];
+
+        let page = chart.html().into_string();
+        for text in ["latency", "pause", "loss", "100 µs", "100 ms", "1 s"] {
+            assert!(page.contains(&format!(">{text}</text>")), "{text}: {page}");
+        }
     }
 
     #[test]

@@ -4,16 +4,17 @@ use regatta_scenario::document::lost::Figure;
 use regatta_scenario::model::Level;
 
 use super::chart::round_end;
-use super::number::{change, figure, percent};
+use super::number::{change, figure, named_figure, percent};
 use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Status};
 use crate::gate::GateResult;
 use crate::profile::CallPath;
 use crate::self_test::SelfTest;
-use crate::stats::times_worse;
+use crate::stats::worse_by;
 use crate::tiers::counts::{CountResult, Counts, Growth};
 use crate::tiers::exact::ExactResult;
 use crate::tiers::paired::PairedComparison;
 use crate::tiers::rule::PairedResult;
+use crate::tiers::sides::SAME_PROGRAM;
 use crate::tiers::{Metric, Verdict, losing_load};
 
 const UNJUDGED: &str = "no metric has a verdict on the base";
@@ -88,7 +89,7 @@ impl GateResult {
         });
         let paired = self.paired.iter().flat_map(|paired| &paired.metrics).filter_map(|of| {
             let cells = summed("paired", &of.series.base, &of.series.head);
-            let row = loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, Vec::new());
+            let row = loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, of.notes.clone());
             Some(at_level(row, of.metric.level))
         });
 
@@ -114,6 +115,10 @@ impl GateResult {
                 "the base is this very commit: both builds have the same sources",
             ));
         }
+        let notes = self.paired.iter().flat_map(|paired| &paired.metrics).flat_map(|result| &result.notes);
+        warnings.extend(
+            notes.filter(|note| note.starts_with(SAME_PROGRAM)).map(|note| Note::new(Status::Warning, note)),
+        );
         if self.is_base_unjudged() {
             warnings.push(Note::new(Status::Inconclusive, UNJUDGED));
         }
@@ -248,22 +253,24 @@ fn paired_section(of: &PairedComparison) -> Section {
         let share = |share: Option<f64>| share.map_or("?".to_owned(), change);
         let bounds = of.worse.map_or((None, None), |worse| (worse.lower, worse.upper));
         let cells = [
-            figure(of.median(|series| &series.base)),
-            figure(of.median(|series| &series.head)),
+            named_figure(&of.metric.name, of.median(|series| &series.base)),
+            named_figure(&of.metric.name, of.median(|series| &series.head)),
             share(of.worse.map(|worse| worse.estimate)),
             format!("{} to {}", share(bounds.0), share(bounds.1)),
             limit(&of.metric),
-            if of.p < 0.001 { format!("{:.0e}", of.p) } else { format!("{:.3}", of.p) },
-            share(of.copy_worse.map(|worse| worse.estimate)),
         ];
-        at_level(test(of.verdict, &of.metric.name, cells, of.notes.clone()), of.metric.level)
+        // The summary has the others.
+        let notes = of.notes.iter().filter(|note| !note.starts_with(SAME_PROGRAM));
+        at_level(test(of.verdict, &of.metric.name, cells, notes.cloned().collect()), of.metric.level)
     };
-    let columns = ["verdict", "metric", "base", "head", "worse by", "99 % interval", "limit", "p", "copy"];
+    let columns = ["verdict", "metric", "base", "head", "worse by", "interval", "limit"];
     let mut section = Section::of_tests("Both builds in turns", &columns, of.metrics.iter().map(row));
+
     let blocks = of.metrics.first().map_or(0, |result| result.series.base.len());
-    let rounds = if of.second_round.is_some() { " A second round checked the first." } else { "" };
+    let seconds: f64 = of.health.iter().map(|health| health.seconds).sum();
+    let rounds = if of.second_round.is_some() { ", with a second round" } else { "" };
     let text = format!(
-        "{blocks} blocks; ratios are computed within a block, and the copy of the base shows the noise.{rounds}"
+        "{blocks} blocks in {seconds:.0} s{rounds}. A verdict needs the whole interval on one side of the limit."
     );
     // A document of an earlier version may have only the medians.
     if blocks != 1 {
@@ -274,25 +281,24 @@ fn paired_section(of: &PairedComparison) -> Section {
     section
 }
 
-/// How much worse copy and head were than the base, block by block.
+/// How much worse the head was than the base, block by block.
 fn blocks_chart(of: &PairedResult) -> Chart {
-    let points = |values: &[f64], name: &str| -> Vec<(f64, f64, String)> {
-        let point = |(block, (base, value)): (u32, (&f64, &f64))| {
-            let worse = (times_worse(*base, *value, of.metric.higher_is_better)? - 1.0) * 100.0;
-            Some((f64::from(block), worse, format!("block {block}: {name} {worse:+.1} %")))
-        };
-        (1..).zip(of.series.base.iter().zip(values)).filter_map(point).collect()
+    let point = |(block, (base, head)): (u32, (&f64, &f64))| {
+        let worse = worse_by(*base, *head, of.metric.higher_is_better)? * 100.0;
+        Some((f64::from(block), worse, format!("block {block}: {worse:+.1} %")))
     };
-    let lines = vec![
-        Line::new("head", LineStyle::Dots, points(&of.series.head, "head")),
-        Line::new("second copy of the base", LineStyle::Dots, points(&of.series.copy, "copy")).muted(),
-    ];
+    let points: Vec<_> = (1..).zip(of.series.base.iter().zip(&of.series.head)).filter_map(point).collect();
+
     let limit = of.metric.threshold * 100.0;
-    let shares = lines.iter().flat_map(|line| &line.points).map(|(_, worse, _)| worse.abs());
-    let most = round_end(shares.chain([limit * 1.3]));
+    let most = round_end(points.iter().map(|(_, worse, _)| worse.abs()).chain([limit * 1.3]));
     let blocks = ("block", Scale::Linear(0.0, of.series.base.len() as f64 + 1.0));
     let worse = ("worse than the base, %", Scale::Linear(-most, most));
-    let mut chart = Chart::new(&of.metric.name, blocks, worse, lines);
-    chart.markers.push(Marker { name: format!("limit {limit:.0} %"), at: limit, is_on_x: false });
+    let mut chart =
+        Chart::new(&of.metric.name, blocks, worse, vec![Line::new("head", LineStyle::Dots, points)]);
+    chart.markers.push(Marker {
+        name: format!("limit {}", percent(of.metric.threshold)),
+        at: limit,
+        is_on_x: false,
+    });
     chart
 }

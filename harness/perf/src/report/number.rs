@@ -1,6 +1,7 @@
 //! Figures as people read them.
 
 use regatta_scenario::document::lost::{LOST, WORD};
+use regatta_scenario::document::time_text;
 
 /// A figure with at least three significant digits: `120.0 k`, `0.0323`; or `lost`.
 pub(super) fn figure(value: f64) -> String {
@@ -15,6 +16,26 @@ pub(super) fn figure(value: f64) -> String {
     }
 }
 
+/// The value of the figure with this name. A time has its unit, so that 641 ms is not `641.2 k`.
+pub(super) fn named_figure(name: &str, value: f64) -> String {
+    let is_time = name.ends_with("_us") || name.contains("_us_per_");
+    if is_time { time_text(value) } else { figure(value) }
+}
+
+/// A time in microseconds that may not apply to what was measured.
+pub(super) fn time_or_dash(us: Option<f64>) -> String {
+    us.filter(|us| *us > 0.0).map_or("-".to_owned(), time_text)
+}
+
+/// A time in microseconds that is short enough for an axis: `500 µs`, `2 ms`, `1 s`.
+pub(super) fn short_time(us: f64) -> String {
+    match us {
+        ..1e3 => format!("{} µs", short(us)),
+        ..1e6 => format!("{} ms", short(us / 1e3)),
+        _ => format!("{} s", short(us / 1e6)),
+    }
+}
+
 /// A figure that may not apply to what was measured.
 pub(super) fn figure_or_dash(value: Option<f64>) -> String {
     value.filter(|value| *value > 0.0).map_or("-".to_owned(), figure)
@@ -25,9 +46,9 @@ pub(super) fn change(share: f64) -> String {
     format!("{:+.1} %", share * 100.0)
 }
 
-/// A share as a percentage.
+/// A share as a percentage, with a decimal only if it has one.
 pub(super) fn percent(share: f64) -> String {
-    format!("{:.0} %", share * 100.0)
+    format!("{} %", (share * 1e3).round() / 10.0)
 }
 
 /// A number that is short enough for an axis: `1.5k`.

@@ -1,18 +1,20 @@
-//! The report of a self-test: false positives on identical builds, and which slowdowns are caught.
+//! The report of a self-test: false alarms on identical builds, and false passes of slower ones.
 
 use super::number::{change, percent};
-use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Status};
-use crate::self_test::{AllSelfTests, Decisions, MetricSelfTest, SelfTest};
+use super::{Note, Report, Row, Section, Status};
+use crate::self_test::{AllSelfTests, Decisions, SelfTest};
 
 impl SelfTest {
     /// The report.
     #[must_use]
     pub fn report(&self) -> Report {
         let gaps = self.gaps();
-        let verdict = match self.identical.and(self.identical_counts).regressions {
-            0 if gaps.is_empty() => (Status::Good, "no false positives"),
-            0 => (Status::Inconclusive, "no false positives, but inconclusive"),
-            _ => (Status::Bad, "false positives"),
+        let verdict = match (self.identical.and(self.identical_counts).regressions, self.slower().passes()) {
+            (0, 0) if gaps.is_empty() => (Status::Good, "no wrong verdict"),
+            (0, 0) => (Status::Inconclusive, "no wrong verdict, but inconclusive"),
+            (_, 0) => (Status::Bad, "false alarms"),
+            (0, _) => (Status::Bad, "false passes"),
+            _ => (Status::Bad, "false alarms and false passes"),
         };
         let mut summary = self.origin.warnings(&[]);
         let unsupported = self.unsupported.iter().map(|why| format!("not tested: {why}"));
@@ -37,93 +39,86 @@ impl SelfTest {
             ],
             summary,
             sections,
-            details: self.origin.details([("Blocks in a round", self.plan.blocks.to_string())]),
+            details: self.origin.details([("Fewest blocks", self.plan.blocks.to_string())]),
         }
     }
 
-    /// What the gate detects, in a sentence.
+    /// How often the gate was wrong, in a sentence.
     pub(super) fn summary(&self) -> String {
-        let resolutions = self
-            .metrics
-            .iter()
-            .filter_map(|metric| Some(format!("{} from {}", metric.name, percent(metric.resolution?))));
+        if self.is_of_earlier_rule() {
+            return "The self-test of this machine is of an earlier rule; run `regatta gate --self-test` again.".to_owned();
+        }
         let identical = self.identical.and(self.identical_counts);
+        let slower = self.slower();
         format!(
-            "Slowdowns that the gate catches on machines like this: {}; false positives: {} of {}.",
-            resolutions.collect::<Vec<_>>().join(", "),
+            "In the self-test on a machine like this, {} of {} identical builds failed, and {} of {} slower builds passed.",
             identical.regressions,
-            identical.count
+            identical.count,
+            slower.passes(),
+            slower.count
         )
     }
 
     /// What the gate detects; a gate's report shows this too.
     pub(super) fn sections(&self) -> Vec<Section> {
         let row = |name: &str, of: &Decisions| {
-            let cells = [of.count, of.regressions, of.inconclusive].map(|count| count.to_string());
-            let bound = format!("{:.1} %", of.rate_max() * 100.0);
-            Row::new(std::iter::once(name.to_owned()).chain(cells).chain([bound]))
+            let cells =
+                [of.count, of.passes(), of.inconclusive, of.regressions].map(|count| count.to_string());
+            Row::new(std::iter::once(name.to_owned()).chain(cells).chain([bound(of.rate_max())]))
         };
-        let rows = [("builds in turns", &self.identical), ("instructions", &self.identical_counts)];
+        let rows = [("paired", &self.identical), ("counts", &self.identical_counts)];
         let rows = rows.into_iter().filter(|(_, of)| of.count > 0).map(|(name, of)| row(name, of));
-        let columns =
-            ["identical builds", "decisions", "false positives", "inconclusive", "true rate below (95 %)"];
-        let mut identical = Section::new("Self-test: false positives", &columns, 1, rows);
+        let columns = ["tier", "decisions", "passed", "inconclusive", "false alarms", BOUND];
+        let mut identical = Section::new("Self-test: identical builds", &columns, 1, rows);
         if self.all.self_tests > 1 {
             let AllSelfTests { self_tests, identical: Decisions { regressions, count, .. } } = self.all;
-            let rate_max = self.all.identical.rate_max() * 100.0;
+            let rate_max = bound(self.all.identical.rate_max());
             let text = format!(
-                "All {self_tests} self-tests: {regressions} false positives in {count} decisions; the true rate is below \
-                 {rate_max:.1} % (95 % confidence)."
+                "All {self_tests} self-tests: {regressions} false alarms in {count} decisions; the true rate is below {rate_max}."
             );
             identical.notes.push(Note::new(Status::Neutral, text));
         }
         vec![identical, self.slowdowns()]
     }
 
-    /// How often each slowdown was caught, a column for each.
     fn slowdowns(&self) -> Section {
-        let tested = || self.metrics.iter().filter(|metric| !metric.slowdowns.is_empty());
-        let mut injected: Vec<f64> =
-            tested().flat_map(|metric| metric.slowdowns.iter().map(|slowdown| slowdown.injected)).collect();
-        injected.sort_by(f64::total_cmp);
-        injected.dedup();
-        let row = |metric: &MetricSelfTest| {
-            let cells = injected.iter().map(|share| {
-                let slowdown = metric.slowdowns.iter().find(|slowdown| slowdown.injected == *share);
-                slowdown.map_or_else(String::new, |slowdown| {
-                    let Decisions { count, regressions, .. } = slowdown.decisions;
-                    let measured = slowdown.measured.map_or("?".to_owned(), change);
-                    format!("{regressions}/{count} ({measured})")
-                })
-            });
-            let resolution = metric.resolution.map_or("-".to_owned(), percent);
-            let start = [metric.name.clone(), percent(metric.threshold), resolution];
-            Row::new(start.into_iter().chain(cells))
+        let row = |start: [String; 4], of: &Decisions| {
+            let counts =
+                [of.count, of.regressions, of.inconclusive, of.passes()].map(|count| count.to_string());
+            Row::new(start.into_iter().chain(counts).chain([bound(of.pass_rate_max())]))
         };
-        let shares: Vec<String> = injected.iter().map(|share| format!("+{}", percent(*share))).collect();
-        let columns: Vec<&str> =
-            ["metric", "limit", "resolution"].into_iter().chain(shares.iter().map(String::as_str)).collect();
-        let mut section = Section::new("Self-test: slowdowns caught", &columns, 1, tested().map(row));
-        let text = "Columns are slowdowns; cells show how often each was caught and, in brackets, what was measured. The resolution is the smallest slowdown that is caught at \
-                    least 9 times in 10.";
-        section.notes.push(Note::new(Status::Neutral, text));
-        section.charts.push(sensitivity(&tested().collect::<Vec<_>>(), &injected));
+        let each = self.metrics.iter().flat_map(|metric| {
+            // A slowdown within the limit, which earlier releases tried, should pass.
+            metric.slowdowns.iter().filter(|slowdown| slowdown.injected > metric.threshold).map(|slowdown| {
+                let measured = slowdown.measured.map_or("-".to_owned(), change);
+                let start =
+                    [metric.name.clone(), percent(metric.threshold), percent(slowdown.injected), measured];
+                row(start, &slowdown.decisions)
+            })
+        });
+        let all = row(["all", "", "", ""].map(str::to_owned), &self.slower());
+
+        let columns = [
+            "metric",
+            "limit",
+            "slower by",
+            "measured",
+            "decisions",
+            "caught",
+            "inconclusive",
+            "false passes",
+            BOUND,
+        ];
+        let mut section = Section::new("Self-test: slower builds", &columns, 1, each.chain([all]));
+        section
+            .notes
+            .push(Note::new(Status::Neutral, "The bounds on the true rates have a confidence of 95 %."));
         section
     }
 }
 
-fn sensitivity(metrics: &[&MetricSelfTest], injected: &[f64]) -> Chart {
-    let line = |metric: &&MetricSelfTest| {
-        let points = metric.slowdowns.iter().map(|slowdown| {
-            let (injected, caught) = (slowdown.injected * 100.0, slowdown.decisions.rate() * 100.0);
-            (injected, caught, format!("{}: {injected:.0} % slower, caught {caught:.0} %", metric.name))
-        });
-        Line::new(&metric.name, LineStyle::Dotted, points.collect())
-    };
-    let slowdowns = ("injected slowdown, %", Scale::from_zero(injected.iter().map(|share| share * 100.0)));
-    let caught = ("caught, %", Scale::Linear(0.0, 100.0));
-    let mut chart = Chart::new("Sensitivity", slowdowns, caught, metrics.iter().map(line).collect());
-    chart.note = "How often a slowdown of this size is reported as a regression.".to_owned();
-    chart.markers.push(Marker { name: "9 in 10".to_owned(), at: 90.0, is_on_x: false });
-    chart
+fn bound(rate: f64) -> String {
+    format!("{:.1} %", rate * 100.0)
 }
+
+const BOUND: &str = "true rate below";

@@ -34,6 +34,18 @@ impl Decisions {
         }
     }
 
+    /// Those that let the build pass.
+    #[must_use]
+    pub const fn passes(&self) -> u64 {
+        self.count.saturating_sub(self.regressions + self.inconclusive)
+    }
+
+    /// The upper bound of the true rate of passes, as [`rate_max`](Self::rate_max) is that of regressions.
+    #[must_use]
+    pub fn pass_rate_max(&self) -> f64 {
+        Self { regressions: self.passes(), ..*self }.rate_max()
+    }
+
     /// The share of regressions; 0 without decisions.
     #[must_use]
     pub fn rate(&self) -> f64 {
@@ -54,6 +66,14 @@ impl Decisions {
             if at_most(self.regressions, self.count, rate) > 0.05 { low = rate } else { high = rate }
         }
         high
+    }
+}
+
+impl FromIterator<Verdict> for Decisions {
+    fn from_iter<I: IntoIterator<Item = Verdict>>(verdicts: I) -> Self {
+        let mut decisions = Self::default();
+        verdicts.into_iter().for_each(|verdict| decisions.add(verdict));
+        decisions
     }
 }
 

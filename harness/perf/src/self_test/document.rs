@@ -23,24 +23,26 @@ pub struct Plan {
     /// Decisions on identical builds.
     #[arg(long, value_name = "N", default_value_t = IDENTICAL, value_parser = value_parser!(u64).range(..=DECISIONS_MAX), requires = "self_test")]
     pub identical: u64,
-    /// Decisions for each slowdown.
+    /// Decisions for each metric that is made slower.
     #[arg(long, value_name = "N", default_value_t = PER_SLOWDOWN, value_parser = value_parser!(u64).range(..=DECISIONS_MAX), requires = "self_test")]
     pub per_slowdown: u64,
-    /// Start no decision after this time: a number of minutes, or a duration such as `1h30m`.
-    #[arg(long, value_name = "TIME", default_value_t = 44, value_parser = minutes, requires = "self_test")]
+    /// End within about this time: a number of minutes, or a duration such as `1h30m`.
+    #[arg(long, value_name = "TIME", default_value_t = 15, value_parser = minutes, requires = "self_test")]
     #[serde(skip)]
     pub minutes: u64,
-    /// Blocks in a round.
+    /// The fewest blocks of a decision.
     #[arg(skip)]
     pub blocks: usize,
 }
 
 /// All decisions are listed and shuffled before the first one is made.
 const DECISIONS_MAX: u64 = 1_000_000;
-/// The default of [`Plan::identical`]. With 10 for each slowdown, a self-test fits into a pull request: at most 45 minutes.
-const IDENTICAL: u64 = 100;
+/// The default of [`Plan::identical`]. A quiet machine makes about so many decisions in the default time.
+const IDENTICAL: u64 = 40;
 /// The default of [`Plan::per_slowdown`].
-const PER_SLOWDOWN: u64 = 10;
+const PER_SLOWDOWN: u64 = 20;
+/// The entry of [`SelfTest::unsupported`] in the self-test of an earlier release.
+pub(crate) const EARLIER_RULE: &str = "today's rule, because this self-test is of an earlier release";
 
 /// The result of a self-test.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -72,7 +74,7 @@ pub struct SelfTest {
 }
 
 impl Document for SelfTest {
-    const SCHEMA: &'static str = "regatta.self-test/2";
+    const SCHEMA: &'static str = "regatta.self-test/3";
     const UPGRADE: Upgrade = upgrade::self_test;
 }
 
@@ -115,11 +117,11 @@ pub struct AllSelfTests {
 }
 
 impl SelfTest {
-    /// The exit code of the command: a false positive is a failure; a self-test that is incomplete, has no verdict on
-    /// identical builds, or finds no slowdown that a metric catches, is inconclusive.
+    /// The exit code of the command. A false alarm or a false pass is a failure. A self-test is inconclusive if a decision
+    /// has failed, or if the gate decided fewer than half of the identical builds or of a metric's slowdowns.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
-        if self.identical.and(self.identical_counts).regressions > 0 {
+        if self.identical.and(self.identical_counts).regressions + self.slower().passes() > 0 {
             exit::EXPECTATION_FAILED
         } else if !self.gaps().is_empty() {
             exit::INVALID
@@ -128,19 +130,31 @@ impl SelfTest {
         }
     }
 
+    /// The decisions on builds that were slower than a limit allows: a pass is a false pass.
+    #[must_use]
+    pub fn slower(&self) -> Decisions {
+        let beyond_limit = self.metrics.iter().flat_map(|metric| {
+            metric.slowdowns.iter().filter(|slowdown| slowdown.injected > metric.threshold)
+        });
+        beyond_limit.map(|slowdown| slowdown.decisions).fold(Decisions::default(), Decisions::and)
+    }
+
+    pub(crate) fn is_of_earlier_rule(&self) -> bool {
+        self.unsupported.iter().any(|what| what == EARLIER_RULE)
+    }
+
     /// Why this self-test does not show that the gate works; empty if it does.
     pub(crate) fn gaps(&self) -> Vec<String> {
-        let mut gaps: Vec<String> = self.failures.iter().map(|why| format!("not tested: {why}")).collect();
-        if self.timed_out {
-            gaps.push("time ran out before all decisions were made".to_owned());
-        }
-        if self.identical.count == self.identical.inconclusive {
-            gaps.push("no decision on identical builds had a verdict".to_owned());
-        }
-        let blind =
-            self.metrics.iter().filter(|metric| !metric.slowdowns.is_empty() && metric.resolution.is_none());
-        gaps.extend(blind.map(|metric| format!("{}: no slowdown was caught 9 times in 10", metric.name)));
-        gaps
+        let greatest = self.metrics.iter().filter_map(|metric| {
+            Some((format!("a worse {}", metric.name), metric.slowdowns.last()?.decisions))
+        });
+        let kinds = [("identical builds".to_owned(), self.identical)].into_iter().chain(greatest);
+        let undecided = kinds.filter_map(|(kind, Decisions { count, inconclusive, .. })| match count {
+            0 => Some(format!("no decision was made on {kind}")),
+            _ => (inconclusive * 2 > count)
+                .then(|| format!("{inconclusive} of {count} decisions on {kind} were inconclusive")),
+        });
+        self.failures.iter().map(|why| format!("not tested: {why}")).chain(undecided).collect()
     }
 
     /// Stores this result, with its decisions on identical builds added to those of earlier self-tests of the machine. A
@@ -150,9 +164,9 @@ impl SelfTest {
     /// The file cannot be written, or the earlier result cannot be read. It is unchanged.
     pub fn store(&self, results: &Path) -> io::Result<()> {
         let path = path(results, &self.origin.machine);
-        let earlier = results::read::<Self>(&path)?;
-        let all = earlier.as_ref().map(|earlier| earlier.all);
-        let mut all = all.or_else(|| upgrade::all_self_tests(&path)).unwrap_or_default();
+        // The decisions of another rule say nothing about this one.
+        let earlier = results::read::<Self>(&path)?.filter(|earlier| !earlier.is_of_earlier_rule());
+        let mut all = earlier.as_ref().map(|earlier| earlier.all).unwrap_or_default();
         all.self_tests += 1;
         all.identical = all.identical.and(self.identical).and(self.identical_counts);
         let is_short = self.plan.identical < IDENTICAL || self.plan.per_slowdown < PER_SLOWDOWN;
@@ -194,23 +208,46 @@ mod tests {
         assert!(minutes("2 parsecs").is_err() && minutes("-1").is_err());
     }
 
+    fn self_test(identical: Decisions, slower: Decisions) -> SelfTest {
+        let slowdowns = vec![SlowdownResult { injected: 0.2, measured: None, decisions: slower }];
+        let name = "latency.p50_us".to_owned();
+        SelfTest {
+            schema: SelfTest::SCHEMA.to_owned(),
+            origin: Origin::now(),
+            plan: Plan { identical: identical.count, per_slowdown: PER_SLOWDOWN, ..Plan::default() },
+            identical,
+            identical_counts: Decisions::default(),
+            metrics: vec![MetricSelfTest { name, threshold: 0.08, identical, slowdowns, resolution: None }],
+            seconds: 1.0,
+            timed_out: true,
+            failures: Vec::new(),
+            unsupported: Vec::new(),
+            all: AllSelfTests::default(),
+        }
+    }
+
+    #[test]
+    fn a_false_pass_fails_a_self_test_as_a_false_alarm_does_and_its_end_in_time_does_not() {
+        for (identical, slower, code, verdict) in [
+            ([0, 1], [9, 1], exit::PASS, "no wrong verdict"),
+            ([1, 0], [10, 0], exit::EXPECTATION_FAILED, "false alarms"),
+            ([0, 0], [9, 0], exit::EXPECTATION_FAILED, "false passes"),
+            ([0, 0], [4, 6], exit::INVALID, "6 of 10 decisions on a worse latency.p50_us were inconclusive"),
+        ] {
+            let of_ten =
+                |[regressions, inconclusive]: [u64; 2]| Decisions { count: 10, regressions, inconclusive };
+            let test = self_test(of_ten(identical), of_ten(slower));
+            let text = test.report().text(false);
+            let conclusion = text.rsplit("\n\n").next().expect("an end");
+            assert!(test.exit_code() == code && conclusion.contains(verdict), "{text}");
+        }
+    }
+
     #[test]
     fn the_latest_result_is_kept_and_decisions_on_identical_builds_add_up() {
         let results = tempfile::tempdir().expect("a folder");
         for count in [100, 200] {
-            let test = SelfTest {
-                schema: SelfTest::SCHEMA.to_owned(),
-                origin: Origin::now(),
-                plan: Plan { identical: count, per_slowdown: PER_SLOWDOWN, ..Plan::default() },
-                identical: Decisions { count, regressions: 0, inconclusive: 1 },
-                identical_counts: Decisions::default(),
-                metrics: Vec::new(),
-                seconds: 1.0,
-                timed_out: false,
-                failures: Vec::new(),
-                unsupported: Vec::new(),
-                all: AllSelfTests::default(),
-            };
+            let test = self_test(Decisions { count, regressions: 0, inconclusive: 1 }, Decisions::default());
             test.store(results.path()).expect("written");
         }
         let latest = SelfTest::stored(results.path(), &Machine::this()).expect("stored");

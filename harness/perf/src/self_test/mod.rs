@@ -1,8 +1,8 @@
-//! The gate tests itself: its false-positive rate on identical builds, and the smallest slowdown that it catches.
+//! The gate tests itself: how often it fails identical builds, and how often it passes a build that is too slow.
 //!
 //! Every decision is made by the same code as a real one, from new blocks, with this program as base and head. To inject
-//! a slowdown, the head runs a scenario whose processes burn processor time, as a share of what a message takes now. That
-//! equals a change that makes each message slower by this share; reports show what the gate measured next to it.
+//! a slowdown, the head runs a scenario whose processes burn processor time, as a share of what a message takes now. A
+//! decision has only one slower metric, so that no other metric can cover a miss. Reports show what the gate measured.
 //!
 //! [`run()`] carries out a [`Plan`].
 
@@ -11,13 +11,17 @@
 // | `document` | the result, and where it is kept |
 // | `run` | makes the decisions |
 // | `slowdown` | scenarios whose messages are slower by a given share |
-// | `decisions` | counts decisions; false-positive rate and resolution |
+// | `decisions` | counts decisions, and bounds their true rates |
+// | `log` | each decision with its blocks and reasons |
 
 mod decisions;
 mod document;
+mod log;
 mod run;
 mod slowdown;
 
 pub use decisions::Decisions;
+pub(crate) use document::EARLIER_RULE;
 pub use document::{AllSelfTests, MetricSelfTest, Plan, SelfTest, SlowdownResult};
-pub use run::run;
+pub use log::Log;
+pub use run::{run, run_logged};

@@ -1,51 +1,26 @@
 //! Makes the decisions of a self-test.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fmt, fs};
 
 use regatta_scenario::model::{INSTRUCTIONS, Level};
 use regatta_scenario::random::Random;
 
-use super::slowdown::{CountedScenario, MessageTime};
+use super::log::{Decision, Evidence, Log, Slowdown};
+use super::slowdown::{CountedScenario, MessageTime, Target};
 use super::{AllSelfTests, Decisions, MetricSelfTest, Plan, SelfTest, SlowdownResult, decisions};
 use crate::error::{Error, TrialError};
 use crate::results::Document;
 use crate::stats::median;
 use crate::suite::Suite;
 use crate::tiers::counters::Counter;
-use crate::tiers::counts::{self, CountResult};
-use crate::tiers::method::Method;
-use crate::tiers::paired::{Pair, compare};
-use crate::tiers::rule::PairedResult;
-use crate::tiers::{Metric, Verdict, paired_metrics};
+use crate::tiers::method::{Method, TimeLimit};
+use crate::tiers::paired::{Extent, Pair, compare};
+use crate::tiers::{Metric, Verdict, counts, paired_metrics};
 use crate::trial::Arm;
 
-/// Injected slowdowns in time, as shares.
-const SLOWDOWNS: [f64; 4] = [0.05, 0.10, 0.20, 0.30];
-/// Injected slowdowns in instructions.
-const COUNT_SLOWDOWNS: [f64; 1] = [0.03];
-/// Decisions on the time of identical builds for each one on their counts, which hardly vary.
-const IDENTICAL_PER_COUNT: u64 = 20;
-
-/// One decision to make.
-#[derive(Debug, Clone, Copy)]
-struct Task {
-    /// Whether the tier `counts` decides; otherwise `paired`.
-    counts: bool,
-    /// The injected slowdown; `None` for identical builds.
-    injected: Option<f64>,
-}
-
-/// A decision on one metric.
-struct Decision {
-    metric: Metric,
-    injected: Option<f64>,
-    verdict: Verdict,
-    worse: Option<f64>,
-}
-
-/// Runs a self-test of `program`, which is base and head.
+/// Runs a self-test of `suite`, which is base and head.
 ///
 /// # Errors
 /// A scenario is unsuitable, or this program cannot run it.
@@ -55,59 +30,86 @@ pub fn run(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<SelfTest, Error> {
+    run_logged(suite, method, TimeLimit::default(), plan, progress).map(|(test, _)| test)
+}
+
+/// As [`run`], with a time limit for each decision. It also returns each decision with its blocks.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_logged(
+    suite: &Suite,
+    method: &Method,
+    limit: TimeLimit,
+    plan: &Plan,
+    progress: &mut dyn FnMut(&str),
+) -> Result<(SelfTest, Log), Error> {
     let started = Instant::now();
+    let time = Duration::from_secs(plan.minutes.saturating_mul(60)).mul_f64(SHARE_FOR_STARTS);
     let folder = tempfile::tempdir()?;
     let tester = Tester::new(suite, method, folder.path())?;
-    let tasks = tasks(plan, tester.counted.is_some(), method.seed);
-    let (mut identical, mut identical_counts) = (Decisions::default(), Decisions::default());
-    let (mut decisions, mut failures, mut timed_out) = (Vec::new(), Vec::new(), false);
+    let tasks = tester.tasks(plan, method.seed);
+
+    let mut log = Log::default();
+    let mut failures = Vec::new();
+    let mut timed_out = false;
     for (index, task) in tasks.iter().enumerate() {
-        if started.elapsed().as_secs() > plan.minutes.saturating_mul(60) {
+        let Some(left) = time.checked_sub(started.elapsed()) else {
             timed_out = true;
             break;
-        }
+        };
         progress(&format!("self-test: {index} of {} decisions, now {task}", tasks.len()));
-        match tester.decide(*task, method.seed ^ (index as u64) << 20) {
-            Ok(made) => {
-                if task.injected.is_none() {
-                    let all = made.iter().map(|one| (one.verdict, one.metric.level));
-                    if task.counts { &mut identical_counts } else { &mut identical }
-                        .add(Verdict::overall(all));
-                }
-                decisions.extend(made);
+        let extent = Extent { blocks_min: method.blocks, time_max: limit.max_time.min(left) };
+        match tester.decide(*task, extent, method.seed ^ (index as u64) << 20) {
+            // The end of the self-test has cut it short, which says nothing about the gate.
+            Ok(made) if made.verdict == Verdict::Inconclusive && started.elapsed() >= time => {
+                timed_out = true
             }
+            Ok(made) => log.0.push(made),
             Err(error @ Error::Trial(TrialError::Interrupted)) => return Err(error),
             Err(why) => failures.push(why.to_string()),
         }
     }
-    let blocking = tester.metrics.iter().filter(|metric| metric.level == Level::Block);
-    let paired = blocking.map(|metric| summary(metric, &SLOWDOWNS, &decisions));
-    let counted = tester.counted.iter();
-    let counts = counted.map(|(metric, _)| summary(metric, &COUNT_SLOWDOWNS, &decisions));
-    Ok(SelfTest {
+
+    let identical = |counts: bool| {
+        let of_tier = log.0.iter().filter(|made| matches!(made.result, Evidence::Counts(_)) == counts);
+        of_tier.filter(|made| made.slowdown.is_none()).map(|made| made.verdict).collect()
+    };
+    let blocking = tester.pair.metrics.iter().filter(|metric| metric.level == Level::Block);
+    let paired = blocking.map(|metric| summary(metric, Target::of(metric).map(|_| SLOWDOWN), &log));
+    let counted = tester.counted.iter().map(|(metric, _)| summary(metric, Some(COUNT_SLOWDOWN), &log));
+    let test = SelfTest {
         schema: SelfTest::SCHEMA.to_owned(),
         origin: suite.origin(),
-        metrics: paired.chain(counts).collect(),
+        metrics: paired.chain(counted).collect(),
         plan: Plan { blocks: method.blocks, ..plan.clone() },
-        identical,
-        identical_counts,
+        identical: identical(false),
+        identical_counts: identical(true),
         seconds: started.elapsed().as_secs_f64(),
         timed_out,
         failures,
         unsupported: tester.unsupported,
         all: AllSelfTests::default(),
-    })
+    };
+    Ok((test, log))
+}
+
+/// One decision to make.
+#[derive(Debug, Clone, Copy)]
+enum Task {
+    Identical,
+    Slower(Target),
+    IdenticalCounts,
+    MoreInstructions,
 }
 
 /// Everything that decisions share.
 struct Tester<'a> {
     folder: &'a Path,
-    blocks: usize,
-    /// The program with the unchanged scenario.
-    base: Arm,
+    /// The program with the unchanged scenario, twice.
+    pair: Pair,
     /// The text of that scenario.
     text: String,
-    metrics: Vec<Metric>,
     time: MessageTime,
     /// The metric of instructions and its scenario. System calls depend on time and are only reported.
     counted: Option<(Metric, CountedScenario<'a>)>,
@@ -136,83 +138,105 @@ impl<'a> Tester<'a> {
             }
         }
 
-        let text = scenario.source.to_string();
-        Ok(Self { folder, blocks: method.blocks, base, text, metrics, time, counted, unsupported })
+        let pair = Pair { head: base.clone(), base, metrics, timeout: scenario.timeout };
+        Ok(Self { folder, pair, text: scenario.source.to_string(), time, counted, unsupported })
     }
 
-    fn decide(&self, task: Task, seed: u64) -> Result<Vec<Decision>, Error> {
-        let Task { injected, .. } = task;
-        if let Some((metric, scenario)) = self.counted.as_ref().filter(|_| task.counts) {
-            let head =
-                injected.map_or_else(|| Ok(scenario.plain.clone()), |share| scenario.slow_down(share))?;
-            let program = &self.base.program;
-            let CountResult { metric, verdict, worse, .. } =
-                counts::decide(metric, program, program, &scenario.plain, &head)?;
-            return Ok(vec![Decision { metric, injected, verdict, worse: Some(worse) }]);
+    /// All decisions. Each kind is spread evenly, so that it has its share whenever the time is over.
+    fn tasks(&self, plan: &Plan, seed: u64) -> Vec<Task> {
+        let targets =
+            self.pair.metrics.iter().filter(|metric| metric.level == Level::Block).filter_map(Target::of);
+        let mut kinds = vec![(Task::Identical, plan.identical)];
+        kinds.extend(targets.map(|target| (Task::Slower(target), plan.per_slowdown)));
+        if self.counted.is_some() {
+            kinds.push((Task::IdenticalCounts, plan.identical.div_ceil(2 * TIMED_PER_COUNTED)));
+            kinds.push((Task::MoreInstructions, plan.per_slowdown.div_ceil(TIMED_PER_COUNTED)));
         }
-        let mut head = self.base.clone();
-        if let Some(share) = injected {
-            head.scenario = self.folder.join(format!("slower-{:.0}.toml", share * 1_000.0));
-            fs::write(&head.scenario, self.time.slow_down(&self.text, share)?)?;
-        }
-        let pair = Pair { base: self.base.clone(), head, metrics: self.metrics.clone() };
-        let results = compare(&pair, self.blocks, seed, &mut |_| {})?.metrics.into_iter();
-        let decisions = results.map(|PairedResult { metric, verdict, worse, .. }| Decision {
-            metric,
-            injected,
-            verdict,
-            worse: worse.map(|worse| worse.estimate),
-        });
-        Ok(decisions.collect())
-    }
-}
 
-/// All decisions in random order, so that a busy quarter of an hour affects every kind.
-fn tasks(plan: &Plan, counts: bool, seed: u64) -> Vec<Task> {
-    let of = |counts: bool, identical: u64, slowdowns: &[f64]| -> Vec<Task> {
-        let slowdowns = slowdowns.iter().flat_map(|share| (0..plan.per_slowdown).map(|_| Some(*share)));
-        let all = (0..identical).map(|_| None).chain(slowdowns);
-        all.map(|injected| Task { counts, injected }).collect()
-    };
-    let mut tasks = of(false, plan.identical, &SLOWDOWNS);
-    if counts {
-        tasks.extend(of(true, plan.identical.div_ceil(IDENTICAL_PER_COUNT), &COUNT_SLOWDOWNS));
+        let mut random = Random::apart(seed, "agenda");
+        let mut placed = Vec::new();
+        for (task, count) in kinds {
+            // Each kind comes early once, even if it is rare.
+            let offset = random.share() / FIRST_OF_EACH.max(count as f64);
+            placed.extend((0..count).map(|number| (number as f64 / count as f64 + offset, task)));
+        }
+        placed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        placed.into_iter().map(|(_, task)| task).collect()
     }
-    Random::apart(seed, "agenda").shuffle(&mut tasks);
-    tasks
+
+    fn decide(&self, task: Task, extent: Extent, seed: u64) -> Result<Decision, Error> {
+        let started = Instant::now();
+        let mut slowdown = None;
+        let result = match (task, &self.counted) {
+            (Task::IdenticalCounts | Task::MoreInstructions, Some((metric, scenario))) => {
+                let mut head = scenario.plain.clone();
+                if matches!(task, Task::MoreInstructions) {
+                    head = scenario.slow_down(COUNT_SLOWDOWN)?;
+                    slowdown = Some(Slowdown { metric: metric.name.clone(), injected: COUNT_SLOWDOWN });
+                }
+                let program = &self.pair.base.program;
+                Evidence::Counts(counts::decide(metric, program, program, &scenario.plain, &head)?)
+            }
+            _ => {
+                let mut pair = self.pair.clone();
+                if let Task::Slower(target) = task {
+                    pair.head.scenario = self.folder.join("slower.toml");
+                    fs::write(&pair.head.scenario, self.time.slow_down(&self.text, target, SLOWDOWN)?)?;
+                    pair.metrics.retain(|metric| Some(&*metric.name) != target.also_slows());
+                    slowdown = Some(Slowdown { metric: target.metric().to_owned(), injected: SLOWDOWN });
+                }
+                Evidence::Paired(compare(&pair, extent, seed, &mut |_| {})?)
+            }
+        };
+
+        let verdict = match &result {
+            Evidence::Paired(comparison) => comparison.verdict(),
+            Evidence::Counts(result) => result.verdict,
+        };
+        Ok(Decision { slowdown, verdict, seconds: started.elapsed().as_secs_f64(), result })
+    }
 }
 
 impl fmt::Display for Task {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.injected {
-            Some(share) => write!(f, "{:.0} % slower", share * 100.0)?,
-            None => f.write_str("identical builds")?,
+        match self {
+            Self::Identical => f.write_str("identical builds"),
+            Self::Slower(target) => write!(f, "a worse {}", target.metric()),
+            Self::IdenticalCounts => f.write_str("the instructions of identical builds"),
+            Self::MoreInstructions => f.write_str("more instructions"),
         }
-        f.write_str(if self.counts { ", instructions" } else { "" })
     }
 }
 
-fn summary(metric: &Metric, slowdowns: &[f64], decisions: &[Decision]) -> MetricSelfTest {
-    let of = |injected: Option<f64>| {
-        let (mut all, mut measured) = (Decisions::default(), Vec::new());
-        for one in decisions.iter().filter(|one| one.metric.name == metric.name && one.injected == injected) {
-            all.add(one.verdict);
-            measured.extend(one.worse);
-        }
-        (all, median(&measured))
+/// How one metric was judged. `injected` is its slowdown, if the self-test has one for it.
+fn summary(metric: &Metric, injected: Option<f64>, log: &Log) -> MetricSelfTest {
+    let judged = |injected: Option<f64>| {
+        let slowdown = injected.map(|injected| Slowdown { metric: metric.name.clone(), injected });
+        log.0.iter().filter(move |made| made.slowdown == slowdown).filter_map(|made| made.on(&metric.name))
     };
-    let changes =
-        ["_us", ".rate", "cpu_us_per_message", INSTRUCTIONS].iter().any(|end| metric.name.ends_with(end));
-    let slowdowns = slowdowns.iter().filter(|_| changes).map(|injected| {
-        let (decisions, measured) = of(Some(*injected));
-        SlowdownResult { injected: *injected, measured, decisions }
-    });
-    let slowdowns: Vec<SlowdownResult> = slowdowns.collect();
+    let verdicts = |injected| judged(injected).map(|(verdict, _)| verdict).collect::<Decisions>();
+
+    let slowdowns = Vec::from_iter(injected.map(|share| {
+        let measured: Vec<f64> = judged(injected).filter_map(|(_, worse)| worse).collect();
+        SlowdownResult { injected: share, measured: median(&measured), decisions: verdicts(injected) }
+    }));
     MetricSelfTest {
         name: metric.name.clone(),
         threshold: metric.threshold,
-        identical: of(None).0,
+        identical: verdicts(None),
         resolution: decisions::resolution(slowdowns.iter().map(|one| (one.injected, one.decisions))),
         slowdowns,
     }
 }
+
+/// The injected slowdown in time, as a share. Near a limit a decision takes minutes, so the tests of the rule cover that on
+/// recorded blocks.
+const SLOWDOWN: f64 = 0.20;
+/// The injected slowdown in instructions.
+const COUNT_SLOWDOWN: f64 = 0.03;
+/// Decisions on a slower time for each one on more instructions, which hardly vary.
+const TIMED_PER_COUNTED: u64 = 20;
+/// Every kind of decision comes once within the first of so many parts of a self-test.
+const FIRST_OF_EACH: f64 = 5.0;
+/// The share of the time in which decisions start. The rest is for the last of them.
+const SHARE_FOR_STARTS: f64 = 0.94;

@@ -1,6 +1,7 @@
 //! Slowdowns of a known size: scenarios whose messages take longer, or more instructions, by a given share.
 
 use std::path::Path;
+use std::time::Duration;
 
 use regatta_scenario::random::Random;
 use toml::{Table, Value};
@@ -8,13 +9,47 @@ use toml::{Table, Value};
 use crate::error::{Error, TrialError};
 use crate::stats::median;
 use crate::suite::Program;
+use crate::tiers::Metric;
 use crate::tiers::counters::{Counter, TwoLengths, find, parse};
 use crate::trial::{Arm, turns};
 
 /// Blocks from which the time of a message is known.
-const BASELINE_BLOCKS: u64 = 4;
+const BASELINE_BLOCKS: u64 = 6;
 /// Turns of work from which the instructions of one are known.
 const TURNS_TRIED: i64 = 1_000;
+
+/// A metric of `scenarios/load/gate.toml` that the self-test can make worse.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Target {
+    RoundTrip,
+    Rate,
+    ProcessorTime,
+}
+
+impl Target {
+    pub(super) fn of(metric: &Metric) -> Option<Self> {
+        [Self::RoundTrip, Self::Rate, Self::ProcessorTime]
+            .into_iter()
+            .find(|target| target.metric() == metric.name)
+    }
+
+    pub(super) const fn metric(self) -> &'static str {
+        match self {
+            Self::RoundTrip => "latency.p50_us",
+            Self::Rate => "saturation.rate",
+            Self::ProcessorTime => "saturation.cpu_us_per_message",
+        }
+    }
+
+    /// The metric that the same work makes worse too.
+    pub(super) const fn also_slows(self) -> Option<&'static str> {
+        match self {
+            Self::RoundTrip => None,
+            Self::Rate => Some(Self::ProcessorTime.metric()),
+            Self::ProcessorTime => Some(Self::Rate.metric()),
+        }
+    }
+}
 
 /// What a message takes without a slowdown, in nanoseconds.
 #[derive(Debug, Clone, Copy)]
@@ -23,34 +58,47 @@ pub(super) struct MessageTime {
     round_trip: f64,
     /// The time between two round trips on the busy connection.
     period: f64,
+    /// The processor time of a one-way message on that connection.
+    processor: f64,
 }
 
 impl MessageTime {
     /// Measures it under the conditions of a real decision.
     pub(super) fn measure(base: &Arm) -> Result<Self, TrialError> {
-        let (mut round_trips, mut periods) = (Vec::new(), Vec::new());
         let mut random = Random::apart(0, "baseline");
+        let mut trials = Vec::new();
         for seed in 0..BASELINE_BLOCKS {
-            for figures in turns::run([base, base, base], seed, &mut random)? {
-                round_trips.extend(figures.get("latency.p50_us").map(|us| us * 1e3));
-                periods.extend(figures.get("saturation.rate").map(|rate| 1e9 / rate));
-            }
+            trials.extend(turns::run([base, base], seed, Duration::ZERO, &mut random)?);
         }
-        let median = |values: &[f64]| median(values).unwrap_or(0.0);
-        Ok(Self { round_trip: median(&round_trips), period: median(&periods) })
+
+        let usual = |target: Target| {
+            let values: Vec<f64> =
+                trials.iter().filter_map(|figures| figures.get(target.metric()).copied()).collect();
+            median(&values).unwrap_or_default()
+        };
+        Ok(Self {
+            round_trip: usual(Target::RoundTrip) * 1e3,
+            period: 1e9 / usual(Target::Rate),
+            processor: usual(Target::ProcessorTime) * 1e3,
+        })
     }
 
-    /// The paired scenario with messages that take longer by `share`: the echo of the idle connection works for that long, and
-    /// both ends of the busy one for half of it each.
-    pub(super) fn slow_down(self, text: &str, share: f64) -> Result<String, Error> {
+    /// The paired scenario in which the time of a target is longer by `share`. On the idle connection the echo works for
+    /// that long. On the busy one, both ends share the work.
+    pub(super) fn slow_down(self, text: &str, target: Target, share: f64) -> Result<String, Error> {
         let mut scenario = parse(text)?;
-        let idle = (self.round_trip * share).round() as i64;
-        let busy = (self.period * share / 2.0).round() as i64;
-        for (echo, work) in [("idle-echo", idle), ("busy-echo", busy)] {
-            set_work(named(&mut scenario, "process", "label", echo)?, "work_ns", work);
+        let (echo, time) = match target {
+            Target::RoundTrip => ("idle-echo", self.round_trip),
+            Target::Rate => ("busy-echo", self.period / 2.0),
+            Target::ProcessorTime => ("busy-echo", self.processor),
+        };
+        let work = (time * share).round() as i64;
+
+        set_work(named(&mut scenario, "process", "label", echo)?, "work_ns", work);
+        if !matches!(target, Target::RoundTrip) {
+            let load = named(&mut scenario, "load", "id", "saturation")?;
+            load.insert("work".to_owned(), Value::String(format!("{}us", work as f64 / 1e3)));
         }
-        let load = named(&mut scenario, "load", "id", "saturation")?;
-        load.insert("work".to_owned(), Value::String(format!("{}us", busy as f64 / 1e3)));
         Ok(scenario.to_string())
     }
 }
@@ -109,28 +157,28 @@ fn with_work(text: &str, folder: &Path, name: &str, turns: i64) -> Result<TwoLen
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::time::Duration;
 
-    use regatta_scenario::Vocabulary;
+    use regatta_scenario::{Vocabulary, load_str};
 
     use super::*;
-    use crate::tiers::paired_metrics;
 
     #[test]
-    fn a_slowdown_is_the_same_scenario_with_work_on_both_ends() {
+    fn a_slowdown_is_the_same_scenario_with_work_on_one_connection() {
         let text = include_str!("../../../../scenarios/load/gate.toml");
-        let time = MessageTime { round_trip: 12_000.0, period: 1_500.0 };
-        let slower = time.slow_down(text, 0.10).expect("a scenario");
-        let table: Table = slower.parse().expect("toml");
-        let process = table["process"].as_array().expect("processes");
-        assert_eq!(process[0]["args"]["work_ns"].as_integer(), Some(1_200));
-        assert_eq!(process[1]["args"]["work_ns"].as_integer(), Some(75));
-        assert_eq!(table["load"][1]["work"].as_str(), Some("0.075us"));
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("slower.toml");
-        fs::write(&path, slower).expect("written");
-        let (scenario, _) = paired_metrics(&path, &Vocabulary::default()).expect("still a gate");
-        assert_eq!(scenario.loads[1].work, Duration::from_nanos(75));
+        let time = MessageTime { round_trip: 12_000.0, period: 1_500.0, processor: 900.0 };
+        let work_ns = |target| {
+            let slower = time.slow_down(text, target, 0.10).expect("a scenario");
+            let scenario =
+                load_str("slower.toml", &slower, &Vocabulary::default()).expect("still valid").remove(0);
+            let of_echo = |index: usize| {
+                scenario.processes[index].args.as_ref().and_then(|args| args["work_ns"].as_u64()).unwrap_or(0)
+            };
+            [of_echo(0), of_echo(1), scenario.loads[1].work.as_nanos() as u64]
+        };
+
+        assert_eq!(work_ns(Target::RoundTrip), [1_200, 0, 0]);
+        assert_eq!(work_ns(Target::Rate), [0, 75, 75]);
+        assert_eq!(work_ns(Target::ProcessorTime), [0, 90, 90]);
     }
 
     #[test]

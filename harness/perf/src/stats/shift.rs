@@ -13,9 +13,9 @@ pub(crate) struct Shift {
     pub(crate) upper: f64,
 }
 
-/// Estimates the shift of `differences`. Each bound is wrong with a probability of at most `alpha`. `None` without
-/// differences.
-pub(crate) fn hodges_lehmann(differences: &[f64], alpha: f64) -> Option<Shift> {
+/// Estimates the shift of `differences`. `alphas` are the highest probabilities that the lower and the upper bound are
+/// wrong. `None` without differences.
+pub(crate) fn hodges_lehmann(differences: &[f64], alphas: [f64; 2]) -> Option<Shift> {
     let n = differences.len();
     if n == 0 || differences.iter().any(|difference| difference.is_nan()) {
         return None;
@@ -24,20 +24,25 @@ pub(crate) fn hodges_lehmann(differences: &[f64], alpha: f64) -> Option<Shift> {
     for (index, one) in differences.iter().enumerate() {
         walsh.extend(differences[index..].iter().map(|other| f64::midpoint(*one, *other)));
     }
-    walsh.sort_by(f64::total_cmp);
-    // The smallest values of W whose probabilities add up to at most alpha: their number is the index of both bounds,
-    // counted from the ends of the sorted averages.
+    walsh.sort_unstable_by(f64::total_cmp);
+
+    // The smallest values of W whose probabilities add up to at most alpha: their number is the place of a bound, counted
+    // from its end of the sorted averages.
     let ranks: Vec<u64> = (1..=n as u64).collect();
-    let mut below = 0.0;
-    let is_outside = |probability: &f64| {
-        below += *probability;
-        below <= alpha
-    };
-    let (lower, upper) = match distribution(&ranks).into_iter().take_while(is_outside).count() {
-        0 => (f64::NEG_INFINITY, f64::INFINITY),
-        outside => (walsh[outside - 1], walsh[walsh.len() - outside]),
-    };
-    Some(Shift { estimate: median_of_sorted(&walsh), lower, upper })
+    let probabilities = distribution(&ranks);
+    let [low, high] = alphas.map(|alpha| {
+        let mut below = 0.0;
+        let is_outside = |probability: &&f64| {
+            below += *probability;
+            below <= alpha
+        };
+        probabilities.iter().take_while(is_outside).count()
+    });
+    Some(Shift {
+        estimate: median_of_sorted(&walsh),
+        lower: if low == 0 { f64::NEG_INFINITY } else { walsh[low - 1] },
+        upper: if high == 0 { f64::INFINITY } else { walsh[walsh.len() - high] },
+    })
 }
 
 /// The median; the mean of the middle two of an even number of values. `None` without values.
@@ -52,13 +57,6 @@ fn median_of_sorted(sorted: &[f64]) -> f64 {
     if sorted.len() % 2 == 1 { sorted[middle] } else { f64::midpoint(sorted[middle - 1], sorted[middle]) }
 }
 
-/// The standard deviation, estimated from the median absolute deviation, which outliers hardly move.
-pub(crate) fn spread(values: &[f64]) -> f64 {
-    let Some(middle) = median(values) else { return 0.0 };
-    let distances: Vec<f64> = values.iter().map(|value| (value - middle).abs()).collect();
-    1.4826 * median(&distances).unwrap_or(0.0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,18 +66,18 @@ mod tests {
     fn a_known_example_comes_out() {
         // Hollander and Wolfe, Nonparametric Statistical Methods, example 3.1: depression scale factors; estimate -0.46.
         let differences = [0.952, -0.147, 1.022, 0.430, 0.620, 0.590, 0.490, -0.080, 0.010];
-        let shift = hodges_lehmann(&differences, 0.04).expect("differences");
+        let shift = hodges_lehmann(&differences, [0.04; 2]).expect("differences");
         assert!((shift.estimate - 0.46).abs() < 1e-9, "{shift:?}");
         // Their interval of 96 % is (-0.786, -0.010), with the signs turned.
-        let shift = hodges_lehmann(&differences, 0.02).expect("differences");
+        let shift = hodges_lehmann(&differences, [0.02; 2]).expect("differences");
         assert!((shift.lower - 0.010).abs() < 1e-9 && (shift.upper - 0.786).abs() < 1e-9, "{shift:?}");
     }
 
     #[test]
     fn too_few_differences_have_no_bound() {
-        let shift = hodges_lehmann(&[1.0, 2.0, 3.0], 2.5e-4).expect("differences");
+        let shift = hodges_lehmann(&[1.0, 2.0, 3.0], [2.5e-4; 2]).expect("differences");
         assert_eq!((shift.lower, shift.upper), (f64::NEG_INFINITY, f64::INFINITY));
-        assert!(hodges_lehmann(&[], 0.05).is_none());
+        assert!(hodges_lehmann(&[], [0.05; 2]).is_none());
     }
 
     proptest! {
@@ -87,10 +85,10 @@ mod tests {
         fn the_estimate_moves_with_the_data_and_lies_within_its_bounds(
             values in prop::collection::vec(-1e3f64..1e3, 1..24), by in -1e3f64..1e3
         ) {
-            let shift = hodges_lehmann(&values, 0.01).expect("values");
+            let shift = hodges_lehmann(&values, [0.01; 2]).expect("values");
             prop_assert!(shift.lower <= shift.estimate && shift.estimate <= shift.upper);
             let moved: Vec<f64> = values.iter().map(|value| value + by).collect();
-            let moved = hodges_lehmann(&moved, 0.01).expect("values");
+            let moved = hodges_lehmann(&moved, [0.01; 2]).expect("values");
             prop_assert!((moved.estimate - shift.estimate - by).abs() < 1e-6);
         }
 
@@ -102,16 +100,9 @@ mod tests {
             let mut sizes: Vec<f64> = values.iter().map(|value| value.abs()).collect();
             sizes.sort_by(f64::total_cmp);
             prop_assume!(sizes[0] > 0.0 && sizes.windows(2).all(|pair| pair[0] < pair[1]));
-            let shift = hodges_lehmann(&values, alpha).expect("values");
+            let shift = hodges_lehmann(&values, [alpha; 2]).expect("values");
             let p = super::super::wilcoxon::SignedRanks::of(&values).p_greater();
             prop_assert_eq!(shift.lower > 0.0, p <= alpha, "p {} alpha {} {:?}", p, alpha, shift);
-        }
-
-        #[test]
-        fn one_wild_value_does_not_move_the_spread_far(values in prop::collection::vec(-1f64..1.0, 9..24)) {
-            let mut wild = values;
-            wild[0] = 1e9;
-            prop_assert!(spread(&wild) < 10.0);
         }
     }
 }

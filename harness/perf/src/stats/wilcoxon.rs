@@ -48,11 +48,6 @@ impl SignedRanks {
         let distribution = distribution(&self.doubled);
         distribution[..=usize::try_from(self.positive).unwrap_or(0)].iter().sum::<f64>().min(1.0)
     }
-
-    /// The probability of a W at least this far from its mean.
-    pub(crate) fn p_two_sided(&self) -> f64 {
-        (2.0 * self.p_greater().min(self.p_less())).min(1.0)
-    }
 }
 
 /// The exact distribution of W if the differences are symmetric about zero: entry `i` is the probability that the

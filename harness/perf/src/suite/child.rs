@@ -4,7 +4,7 @@
 
 use std::io::{self, Read};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -54,6 +54,28 @@ pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error
         return Err(TrialError::Interrupted.into());
     }
     Ok(Output { status, stdout, stderr: messages.join().expect("reading does not panic")? })
+}
+
+/// As [`Command::status`], whose result this returns unless the measurement is interrupted.
+pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, TrialError> {
+    let mut child = match command.spawn() {
+        Ok(child) => child,
+        Err(error) => return Ok(Err(error)),
+    };
+    loop {
+        let ended = child.try_wait().transpose();
+        // Ctrl-C may end the program before this one has noted it.
+        if stop.is_stopped()
+            || matches!(&ended, Some(Ok(status)) if status.signal() == Some(Signal::INT.as_raw()))
+        {
+            end(&mut child);
+            return Err(TrialError::Interrupted);
+        }
+        match ended {
+            Some(ended) => return Ok(ended),
+            None => thread::sleep(STOPS_WITHIN),
+        }
+    }
 }
 
 /// Ends a program and all that it has started. SIGTERM comes first, so that a run removes its folders.

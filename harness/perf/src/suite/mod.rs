@@ -8,6 +8,7 @@
 // | `build` | builds it with Cargo |
 // | `optimised` | the profile in which `explore` builds it |
 // | `preemption` | the points of preemption that this profile may have |
+// | `checkout` | the files of another revision |
 // | `revision` | builds it as it was at another revision |
 // | `dependencies` | lets that build take over what is compiled |
 // | `previous` | keeps such a build for a run with two builds |
@@ -16,6 +17,7 @@
 // | `program` | a copy of the built program, which no later build changes |
 
 mod build;
+mod checkout;
 pub(crate) mod child;
 mod dependencies;
 mod optimised;
@@ -24,7 +26,7 @@ mod preemption;
 mod previous;
 mod program;
 mod project;
-pub(crate) mod revision;
+mod revision;
 
 use std::fs;
 use std::path::Path;
@@ -32,12 +34,16 @@ use std::process::Command;
 use std::sync::Arc;
 
 use regatta_scenario::document::{Machine, SuiteInfo};
+use regatta_scenario::{Scenario, World};
 
+use checkout::Checkout;
+pub(crate) use checkout::text_at;
 use dependencies::Dependencies;
 pub use optimised::EXPLORE_PROFILE;
 pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
 pub use project::Choice;
+pub(crate) use project::no_suite;
 use project::{Sharing, Target};
 pub(crate) use revision::Base;
 
@@ -162,13 +168,13 @@ impl Suite {
     /// # Errors
     /// There is no such revision, or it does not build.
     pub fn at_revision(&self, revision: &str) -> Result<Self, Error> {
-        let target = self.target()?;
-        let Base { commit, program, .. } =
+        let target = self.target()?.ok_or_else(|| no_suite("--base"))?;
+        let Base { checkout, program, .. } =
             target.at(revision, Some(&self.profile), &self.dependencies, self.program.stop())?;
 
         let mut info = SuiteInfo::clone(&self.info);
         info.machine.optimised |= self.profile == PROFILE;
-        let source = Source::Commit(target, commit);
+        let source = Source::Commit(target, checkout.commit.clone());
         Ok(Self { program, info: Arc::new(info), source, ..self.clone() })
     }
 
@@ -187,15 +193,43 @@ impl Suite {
         placed
     }
 
+    /// The world in which it measures the times of a scenario.
+    pub(crate) fn measuring_world(&self, scenario: &Scenario) -> World {
+        if self.containers.is_empty() { scenario.worlds[0] } else { World::Docker }
+    }
+
+    /// Whether it is the suite of a project, and not the command `regatta`.
+    #[must_use]
+    pub const fn is_of_project(&self) -> bool {
+        matches!(self.source, Source::Target(_) | Source::Commit(..))
+    }
+
     /// Builds the base of a gate. Returns it with this suite, which is built again if it may be from other sources.
     pub(crate) fn with_base(
         &self,
         revision: &str,
         progress: &mut dyn FnMut(&str),
     ) -> Result<(Self, Base), Error> {
-        let target = self.target()?;
+        let stop = self.program.stop();
+        let Some(target) = self.target()? else {
+            let checkout = Arc::new(Checkout::temporary(revision, stop)?);
+            let program = self.program.with_files_of(&checkout, "the base")?;
+            let workspace = checkout.tree.clone();
+            return Ok((
+                self.clone(),
+                Base { checkout, has_suite: false, program, workspace, changed: Vec::new() },
+            ));
+        };
+
         progress(&format!("building {revision}"));
-        let base = target.at(revision, Some(&self.profile), &self.dependencies, self.program.stop())?;
+        let mut base = target.at(revision, Some(&self.profile), &self.dependencies, stop)?;
+        base.program = base.program.with_files_of(&base.checkout, "the base")?;
+        if let Source::Commit(_, commit) = &self.source {
+            let checkout =
+                Checkout::new(&target.package, commit, &target.gate_folder.join("head-files"), stop)?;
+            let program = self.program.with_files_of(&Arc::new(checkout), "the head")?;
+            return Ok((Self { program, ..self.clone() }, base));
+        }
         if !self.may_be_stale(&target, &base) {
             return Ok((self.clone(), base));
         }
@@ -231,10 +265,11 @@ impl Suite {
         }
     }
 
-    fn target(&self) -> Result<Target, Error> {
+    /// What builds it at another revision; `None` if the project has nothing that does.
+    fn target(&self) -> Result<Option<Target>, Error> {
         match &self.source {
-            Source::Target(target) | Source::Commit(target, _) => Ok(target.clone()),
-            Source::ThisProgram | Source::Given => Target::command("--base"),
+            Source::Target(target) | Source::Commit(target, _) => Ok(Some(target.clone())),
+            Source::ThisProgram | Source::Given => Target::command(),
         }
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::dependencies::Dependencies;
+use super::project::no_suite;
 use super::{Base, Choice, PROFILE, Stop, Target};
 use crate::error::Error;
 
@@ -27,11 +28,14 @@ pub struct Previous {
 pub fn build_previous(choice: &Choice, revision: &str, stop: &Stop) -> Result<Previous, Error> {
     let (target, own_profile) = match Target::find(choice)? {
         Some(target) => (target, None),
-        None => (Target::command("--previous")?, (!cfg!(debug_assertions)).then_some(PROFILE)),
+        None => (
+            Target::command()?.ok_or_else(|| no_suite("--previous"))?,
+            (!cfg!(debug_assertions)).then_some(PROFILE),
+        ),
     };
-    let Base { mut commit, program, .. } =
+    let Base { checkout, program, .. } =
         target.at(revision, choice.profile.as_deref().or(own_profile), &Dependencies::default(), stop)?;
-    commit.truncate(12);
+    let commit: String = checkout.commit.chars().take(12).collect();
 
     // Each content has its own folder, so a run keeps its program while another one builds.
     let kept = target.gate_folder.join("previous");

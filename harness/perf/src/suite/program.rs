@@ -7,9 +7,12 @@ use std::process::Command;
 use std::sync::Arc;
 
 use regatta_scenario::document::SuiteInfo;
+use regatta_scenario::{BuildCommand, files};
 use tempfile::TempDir;
 
-use crate::error::Error;
+use super::checkout::Checkout;
+use super::child;
+use crate::error::{Error, TrialError};
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";
@@ -24,7 +27,20 @@ pub struct Program {
     stop: Stop,
     /// The options of `run` that place its nodes in containers, if it measures there.
     pub(crate) containers: Vec<String>,
+    /// The files that it runs with, unless they are those of the user's working tree.
+    files: Option<Files>,
     _folder: Arc<TempDir>,
+}
+
+/// The files of a commit.
+#[derive(Debug, Clone)]
+struct Files {
+    /// What messages call the side of a gate that has them.
+    side: &'static str,
+    project: PathBuf,
+    /// The counterpart of the current folder.
+    here: PathBuf,
+    _checkout: Arc<Checkout>,
 }
 
 /// Tells a measurement that it has to end early.
@@ -66,12 +82,50 @@ impl Program {
         let path = folder.path().join(program.file_name().unwrap_or_default());
         fs::copy(program, &path).map_err(failed)?;
         let id = format!("{:08x}", crc32fast::hash(&fs::read(&path)?));
-        Ok(Self { path, is_test, id, stop, containers: Vec::new(), _folder: Arc::new(folder) })
+        Ok(Self { path, is_test, id, stop, containers: Vec::new(), files: None, _folder: Arc::new(folder) })
     }
 
     /// The program as the command `regatta`, without arguments.
     pub(crate) fn command(&self) -> Command {
-        command(&self.path, self.is_test)
+        let mut command = command(&self.path, self.is_test);
+        if let Some(files) = &self.files {
+            command.current_dir(&files.here);
+        }
+        command
+    }
+
+    /// The same program, for which `{{project}}` and relative paths lead to the files of a commit.
+    pub(super) fn with_files_of(&self, checkout: &Arc<Checkout>, side: &'static str) -> Result<Self, Error> {
+        let project = checkout.project()?;
+        let here = checkout.counterpart(Path::new(".")).unwrap_or_else(|| project.clone());
+        // The current folder may be newer than the commit.
+        fs::create_dir_all(&here)?;
+        Ok(Self { files: Some(Files { side, project, here, _checkout: checkout.clone() }), ..self.clone() })
+    }
+
+    /// Words such as ` in the base` for messages; empty in the user's working tree.
+    pub(crate) fn place(&self) -> String {
+        self.files.as_ref().map(|files| format!(" in {}", files.side)).unwrap_or_default()
+    }
+
+    /// Adds to the error of a trial that it was not in the user's working tree.
+    pub(crate) fn locate(&self, mut error: TrialError) -> TrialError {
+        if let (Some(files), TrialError::Failed { detail, .. } | TrialError::NoResults { detail, .. }) =
+            (&self.files, &mut error)
+        {
+            *detail = format!(
+                "{detail} (in {}, which has only the files of its commit and what a process's `build` makes of them)",
+                files.side
+            );
+        }
+        error
+    }
+
+    /// Builds a program of a scenario from the files that this runs with.
+    pub(crate) fn build(&self, build: BuildCommand<'_>) -> Result<(), Error> {
+        let project = self.files.as_ref().map_or_else(files::project, |files| files.project.clone());
+        let ended = child::status(&mut build.command(&project), &self.stop)?;
+        build.check(ended).map_err(|error| format!("{error}{}, so nothing was measured", self.place()).into())
     }
 
     /// A checksum of its content: equal for equal programs.

@@ -114,16 +114,11 @@ impl Target {
         }
     }
 
-    /// The command `regatta` as a target of this project. `option` is the one that needs it.
-    pub(super) fn command(option: &str) -> Result<Self, Error> {
-        let metadata = Metadata::read(&std::env::current_dir()?)?;
-        let command = metadata.as_ref().and_then(|metadata| {
-            let package = metadata.packages.iter().find(|package| package.has(COMMAND, "bin"))?;
-            Some(metadata.target(package, COMMAND, false))
-        });
-        let why =
-            "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
-        command.ok_or_else(|| format!("{option} {why}").into())
+    /// The command `regatta` as a target of this project, if it is one.
+    pub(super) fn command() -> Result<Option<Self>, Error> {
+        let Some(metadata) = Metadata::read(&std::env::current_dir()?)? else { return Ok(None) };
+        let package = metadata.packages.iter().find(|package| package.has(COMMAND, "bin"));
+        Ok(package.map(|package| metadata.target(package, COMMAND, false)))
     }
 
     /// The same target, built so that a call path can name each function of the workspace.
@@ -135,6 +130,12 @@ impl Target {
     pub(super) fn in_gate_folder(&self, name: &str) -> Self {
         Self { build_folder: self.gate_folder.join(name), sharing: Sharing::Gate, ..self.clone() }
     }
+}
+
+/// The error of an option that needs a suite, in a project without one.
+pub(crate) fn no_suite(option: &str) -> Error {
+    let why = "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
+    format!("{option} {why}").into()
 }
 
 impl Metadata {

@@ -12,22 +12,24 @@
 //! the repository leads to the same package for both builds. A base that reaches a changed package of the user's
 //! working tree, for example through an absolute path, is refused.
 
-use std::fs::{self, File, TryLockError};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::thread;
+use std::sync::Arc;
 
 use regatta_text::name_text;
 
+use super::checkout::{Checkout, git};
 use super::dependencies::Dependencies;
-use super::{Program, Stop, Target, child, outside};
+use super::{Program, Stop, Target, outside};
 use crate::error::{Error, TrialError};
 
 /// The suite at another revision.
 #[derive(Debug, Clone)]
 pub(crate) struct Base {
-    /// The full commit id.
-    pub(crate) commit: String,
+    /// Its files.
+    pub(crate) checkout: Arc<Checkout>,
+    /// Whether its program was built from them. Otherwise it is the same command as the head's.
+    pub(crate) has_suite: bool,
     /// Its program.
     pub(crate) program: Program,
     /// The folder of the workspace that it was built from.
@@ -38,7 +40,7 @@ pub(crate) struct Base {
 
 impl Target {
     /// Builds this target at `revision`. All revisions use one working tree and one build folder, so that Cargo builds only
-    /// what differs between them. A lock keeps other gates out until the program is copied. `compiled` is not built again.
+    /// what differs between them. Other gates wait until the result is dropped. `compiled` is not built again.
     pub(super) fn at(
         &self,
         revision: &str,
@@ -46,34 +48,14 @@ impl Target {
         compiled: &Dependencies,
         stop: &Stop,
     ) -> Result<Base, Error> {
-        let commit = format!("{revision}^{{commit}}");
-        let commit =
-            git(&self.package, &["rev-parse", "--verify", "--end-of-options", &commit]).map_err(|error| {
-                Error::Usage(format!("there is no revision `{}`: {error}", name_text(revision)))
-            })?;
-        let root = PathBuf::from(git(&self.package, &["rev-parse", "--show-toplevel"])?);
-        let gate = &self.gate_folder;
-        fs::create_dir_all(gate)?;
-        let lock = File::create(gate.join("lock"))?;
-        while let Err(error) = lock.try_lock() {
-            match error {
-                TryLockError::Error(error) => return Err(error.into()),
-                TryLockError::WouldBlock if stop.is_stopped() => return Err(TrialError::Interrupted.into()),
-                TryLockError::WouldBlock => thread::sleep(child::STOPS_WITHIN),
-            }
-        }
-        let tree = gate.join("tree");
-        check_out(&root, &tree, &commit)?;
-        let manifests = git(&tree, &["ls-files", "-z", "--", "Cargo.toml", "*/Cargo.toml"])?;
+        let checkout = Checkout::new(&self.package, revision, &self.gate_folder, stop)?;
+        let Checkout { commit, root, tree, .. } = &checkout;
+        let manifests = git(tree, &["ls-files", "-z", "--", "Cargo.toml", "*/Cargo.toml"])?;
         for manifest in manifests.split('\0').filter(|manifest| !manifest.is_empty()) {
-            outside::resolve(&root, &tree, Path::new(manifest))?;
+            outside::resolve(root, tree, Path::new(manifest))?;
         }
-        let root = fs::canonicalize(&root)?;
-        let there = |folder: &Path| {
-            let folder = fs::canonicalize(folder)?;
-            Ok::<_, Error>(tree.join(folder.strip_prefix(&root).unwrap_or(Path::new(""))))
-        };
-        let (package, workspace) = (there(&self.package)?, there(&self.workspace)?);
+        let [package, workspace] = [&self.package, &self.workspace]
+            .map(|folder| checkout.counterpart(folder).unwrap_or_else(|| tree.clone()));
         // A project that does not keep its lock file gets the same dependencies at both revisions.
         let (lock_file, now) = (workspace.join("Cargo.lock"), self.workspace.join("Cargo.lock"));
         if !lock_file.exists() && now.exists() {
@@ -89,16 +71,18 @@ impl Target {
         let mut base = self.in_gate_folder("build");
         (base.package, base.workspace) = (package, workspace);
         // Cargo builds what could not be copied.
-        let _only_saves_time = compiled.copy_to(&base.build_folder, &root);
+        let _only_saves_time = compiled.copy_to(&base.build_folder, root);
         let built = base.build(profile, stop).map_err(|error| match error {
             Error::Trial(TrialError::Interrupted) => error,
             _ => failed(error.to_string()),
         })?;
 
-        let changed = changed_sources(&root, &commit)?;
-        if let Some(package) = built.packages.iter().find(|package| {
-            package.starts_with(&root) && changed.iter().any(|file| file.starts_with(package))
-        }) {
+        let changed = changed_sources(root, commit)?;
+        if let Some(package) = built
+            .packages
+            .iter()
+            .find(|package| package.starts_with(root) && changed.iter().any(|file| file.starts_with(package)))
+        {
             return Err(failed(format!(
                 "it was built with the changed package `{}` of this working tree, so the two cannot be compared; \
                  depend on that by a relative path within the repository",
@@ -106,7 +90,13 @@ impl Target {
             )));
         }
         let program = Program::copy(&built.program, self.is_test, stop.clone())?;
-        Ok(Base { commit, program, workspace: base.workspace, changed })
+        Ok(Base {
+            checkout: Arc::new(checkout),
+            has_suite: true,
+            program,
+            workspace: base.workspace,
+            changed,
+        })
     }
 }
 
@@ -115,57 +105,4 @@ fn changed_sources(root: &Path, commit: &str) -> Result<Vec<PathBuf>, Error> {
     let files =
         git(root, &["diff", "--name-only", "-z", commit, "--", "*.rs", "*Cargo.toml", "*Cargo.lock"])?;
     Ok(files.split('\0').filter(|file| !file.is_empty()).map(|file| root.join(file)).collect())
-}
-
-/// Makes `tree` a working tree of the repository `root` at `commit`. Files that do not differ keep their times.
-///
-/// The entry for `tree` in the list of working trees is all that changes in the repository.
-fn check_out(root: &Path, tree: &Path, commit: &str) -> Result<(), Error> {
-    let repository = |folder: &Path| {
-        let found = git(folder, &["rev-parse", "--git-common-dir"]).ok()?;
-        fs::canonicalize(folder.join(found)).ok()
-    };
-    // A build folder from a cache, or in a copy of the project, has the working tree of another clone.
-    let is_ours =
-        tree.join(".git").is_file() && repository(tree).is_some_and(|of| Some(of) == repository(root));
-
-    if is_ours {
-        git(tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
-    } else {
-        if tree.exists() {
-            fs::remove_dir_all(tree)?;
-        }
-        // Git may still list this working tree; `--force` replaces that entry alone. `git worktree prune` would also drop
-        // those of the user whose folders are not mounted.
-        git(root, &["worktree", "add", "--quiet", "--force", "--detach", &tree.to_string_lossy(), commit])?;
-    }
-
-    git(tree, &["clean", "--quiet", "-ffdx"])?;
-    // `--init` would activate every submodule in the user's configuration.
-    git(tree, &["-c", "submodule.active=.", "submodule", "--quiet", "update", "--recursive", "--force"])?;
-    Ok(())
-}
-
-/// The text of a file at a revision; `None` if it has no such file, or Git cannot tell. `file` is relative to the current folder.
-pub(crate) fn text_at(revision: &str, file: &Path) -> Option<String> {
-    git(Path::new("."), &["cat-file", "blob", "--", &format!("{revision}:./{}", file.to_str()?)]).ok()
-}
-
-fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
-    let mut git = Command::new("git");
-    // Git sets these for its hooks. A checkout of the base would change the user's own index or branch.
-    for variable in ["GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"] {
-        git.env_remove(variable);
-    }
-    // The user's hooks are meant for the user's checkouts.
-    git.args(["-c", "core.hooksPath=/dev/null"]);
-
-    // Git is not told to stop: it is quick, and a checkout that ends halfway would have to be repeated.
-    let output =
-        child::output(git.current_dir(folder).args(arguments).stderr(Stdio::piped()), &Stop::default())?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-    } else {
-        Err(Error::Usage(format!("git: {}", String::from_utf8_lossy(&output.stderr).trim())))
-    }
 }

@@ -117,6 +117,9 @@ pub(crate) fn run_under(
     let arm = Arm { program: program.clone(), scenario: scenario.to_owned(), world: Some(world) };
     let command = arm.command(1);
     tool.arg(command.get_program()).args(command.get_args()).arg(LONG);
+    if let Some(folder) = command.get_current_dir() {
+        tool.current_dir(folder);
+    }
     tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut trial = Trial::start(&mut tool, program.stop())?;
     trial.wait(COUNT_TIMEOUT)?;

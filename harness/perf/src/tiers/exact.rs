@@ -24,6 +24,7 @@ use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
+use super::metric::check_figure;
 use super::{Verdict, losing_load};
 use crate::error::Error;
 use crate::results::{self, Document};
@@ -296,7 +297,10 @@ fn measure(program: &Program, file: &Path, cells: &[Scenario]) -> Result<BTreeMa
         let run = run.ok_or_else(|| format!("the cell {title} was not run"))?;
         let measured = figures_of(run)?;
         for figure in figures(cell) {
-            let value = measured.get(&figure).ok_or_else(|| format!("`{figure}` was not measured"))?;
+            check_figure(cell, &figure, World::Sim)?;
+            let value = measured
+                .get(&figure)
+                .ok_or_else(|| format!("`{figure}` was not measured, so it cannot be gated"))?;
             // Enough digits to show one more of anything that is counted.
             values.insert(format!("{title}{figure}"), (value * 1e6).round() / 1e6);
         }

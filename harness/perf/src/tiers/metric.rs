@@ -4,7 +4,8 @@ use std::path::Path;
 
 use regatta_scenario::exit;
 use regatta_scenario::model::{GateRule, Level};
-use regatta_scenario::{self as scenario, Scenario, Vocabulary};
+use regatta_scenario::{self as scenario, Scenario, Vocabulary, World};
+use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -17,7 +18,7 @@ pub struct Metric {
     pub name: String,
     /// Whether a higher value is better, as for a rate.
     pub higher_is_better: bool,
-    /// The largest accepted change for the worse, as a share: 0.08 for 8 %.
+    /// The largest accepted change for the worse, as a share of the base's value: 0.08 for 8 %.
     pub threshold: f64,
     /// Whether a worse value fails the gate or is only reported.
     pub level: Level,
@@ -28,6 +29,10 @@ impl Metric {
     /// itself. Its `name` is that of the load's figure `errors`.
     pub(super) fn of_loss(name: &str) -> Self {
         Self { name: name.to_owned(), higher_is_better: false, threshold: 0.0, level: Level::Block }
+    }
+
+    pub(crate) fn load_and_figure(&self) -> (&str, &str) {
+        self.name.split_once('.').unwrap_or(("", &self.name))
     }
 
     /// The verdict on a metric that is worse or better than it may be; inconclusive with `notes` that say why.
@@ -100,6 +105,16 @@ impl Verdict {
 /// The load whose lost requests a figure counts, if it does: `ask` for `ask.errors`.
 pub(crate) fn losing_load(figure: &str) -> Option<&str> {
     figure.strip_suffix(".errors")
+}
+
+/// Refuses a metric that the scenario does not measure in this world.
+pub(super) fn check_figure(scenario: &Scenario, metric: &str, world: World) -> Result<(), Error> {
+    let (id, figure) = metric.split_once('.').unwrap_or_default();
+    let load = scenario.loads.iter().find(|load| load.id == id);
+    match load.and_then(|load| scenario.why_not_measured(load, figure, world)) {
+        Some(why) => Err(format!("`{}` cannot be gated in `{world}`: {why}", name_text(metric)).into()),
+        None => Ok(()),
+    }
 }
 
 /// Reads a scenario with paired gates: its only cell, and the metrics.

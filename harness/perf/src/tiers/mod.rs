@@ -14,6 +14,7 @@
 // | `counts` | tier `counts`: instructions and system calls per message, of two builds |
 // | `counters` | runs a scenario under valgrind and strace |
 // | `paired` | tier `paired`: two builds that take turns in the same blocks |
+// | `sides` | what each of the two builds runs in that tier |
 // | `rule` | the statistical decision of the tier `paired` |
 
 pub(crate) mod counters;
@@ -23,6 +24,9 @@ pub mod method;
 mod metric;
 pub mod paired;
 pub mod rule;
+#[cfg(test)]
+mod rule_tests;
+pub(crate) mod sides;
 
 pub use metric::{Metric, Verdict};
 pub(crate) use metric::{losing_load, paired_metrics};

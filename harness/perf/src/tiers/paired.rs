@@ -1,37 +1,35 @@
 //! Tier `paired`: two builds that take turns in the same blocks.
 //!
-//! A round consists of blocks. In each block the base, a second copy of it and the head run one trial each. A regression
-//! must show in two rounds.
+//! In each block the base and the head run one trial each. The tier adds blocks until the [rule](super::rule) has decided
+//! every metric that can fail the gate, has found a regression, or has no more time.
 //!
-//! A metric is inconclusive if more than a fifth of the blocks are invalid, if an expectation of the scenario fails in
-//! some blocks, or if too few blocks can be compared, for example because a time is lost in both builds.
+//! No metric passes if more than a fifth of the blocks are invalid, or if a block fails in any other way.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
-use regatta_scenario::document::{MARGINS, Outcome, lost};
+use regatta_scenario::document::{Outcome, lost};
+use regatta_scenario::model::Level;
 use regatta_scenario::random::Random;
+use regatta_text::{name_text, plural};
 use serde::{Deserialize, Serialize};
 
-use super::rule::{PairedResult, Series, judge, judge_loss};
+use super::rule::{LOOKS, PairedResult, Series, judge, judge_loss};
 use super::{Metric, Verdict, losing_load};
-use crate::error::TrialError;
+use crate::error::{Error, TrialError};
 use crate::trial::{Arm, Health, HealthMonitor, NamedFigures, turns};
-
-/// Makes the second round use other random numbers.
-const SECOND_ROUND: u64 = 0x5ec0_4d00;
 
 /// What the tier found.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PairedComparison {
-    /// Each metric: the verdict over all rounds, and the figures of the first. The `errors` of each load that has lost
-    /// requests follow those of the file.
+    /// Each metric. The `errors` of each load that has lost requests follow those of the file.
     pub metrics: Vec<PairedResult>,
-    /// The figures of the second round, if there was one.
+    /// Only from earlier releases: the figures of a second round, if there was one.
     pub second_round: Option<Vec<PairedResult>>,
-    /// The state of the machine in each round.
+    /// The state of the machine in each round. Only earlier releases had more than one.
     pub health: Vec<Health>,
-    /// All figures of all rounds; kept in a file of their own.
+    /// All figures of each round; kept in a file of their own.
     #[serde(skip)]
     pub rounds: Vec<Vec<Block>>,
 }
@@ -42,8 +40,8 @@ pub struct Block {
     /// The base.
     #[serde(with = "lost")]
     pub base: NamedFigures,
-    /// The second copy of the base.
-    #[serde(with = "lost")]
+    /// Empty, because only earlier releases ran a second copy of the base.
+    #[serde(with = "lost", skip_serializing_if = "NamedFigures::is_empty")]
     pub copy: NamedFigures,
     /// The head.
     #[serde(with = "lost")]
@@ -58,6 +56,17 @@ pub(crate) struct Pair {
     pub(crate) base: Arm,
     pub(crate) head: Arm,
     pub(crate) metrics: Vec<Metric>,
+    /// The `timeout` of the scenario. One turn may take nearly all of it.
+    pub(crate) timeout: Duration,
+}
+
+/// How many blocks a comparison runs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Extent {
+    /// So many, however long they take.
+    pub(crate) blocks_min: usize,
+    /// After this time, no further block starts.
+    pub(crate) time_max: Duration,
 }
 
 impl PairedComparison {
@@ -68,179 +77,244 @@ impl PairedComparison {
     }
 }
 
-/// Compares two builds over `blocks` blocks a round.
+/// Compares two builds.
 ///
 /// # Errors
-/// [`TrialError`] if a build cannot run the scenario at all.
+/// A build cannot run the scenario at all, or does not measure a metric.
 pub(crate) fn compare(
     pair: &Pair,
-    blocks: usize,
+    extent: Extent,
     seed: u64,
     progress: &mut dyn FnMut(&str),
-) -> Result<PairedComparison, TrialError> {
-    let first = round(pair, blocks, seed, &mut |text| progress(&format!("round 1: {text}")))?;
-    let mut metrics = first.judge(&pair.metrics);
-    let (mut health, mut rounds, mut second_round) = (vec![first.health], vec![first.blocks], None);
-    if metrics.iter().any(|result| matches!(result.verdict, Verdict::Regression | Verdict::Warn)) {
-        let second =
-            round(pair, blocks, seed ^ SECOND_ROUND, &mut |text| progress(&format!("round 2: {text}")))?;
-        let results = second.judge(&pair.metrics);
-        for first in &mut metrics {
-            match results.iter().find(|second| second.metric == first.metric) {
-                Some(second) => first.confirm(second),
-                // Only a loss can be absent, from a round in which nothing was lost.
-                None => first.verdict = Verdict::Pass,
-            }
-        }
-        health.push(second.health);
-        rounds.push(second.blocks);
-        second_round = Some(results);
-    }
-    Ok(PairedComparison { metrics, second_round, health, rounds })
-}
-
-struct Round {
-    blocks: Vec<Block>,
-    /// Why blocks have no figures; they do not count.
-    failures: Vec<TrialError>,
-    health: Health,
-}
-
-fn round(pair: &Pair, blocks: usize, seed: u64, progress: &mut dyn FnMut(&str)) -> Result<Round, TrialError> {
+) -> Result<PairedComparison, Error> {
     let mut random = Random::apart(seed, "blocks");
     let monitor = HealthMonitor::start();
-    let (mut done, mut failures): (Vec<Block>, Vec<TrialError>) = (Vec::new(), Vec::new());
-    while done.len() < blocks && failures.len() <= blocks {
-        progress(&format!("{} of {blocks} blocks", done.len()));
-        let monitor = HealthMonitor::start();
-        match turns::run([&pair.base, &pair.base, &pair.head], seed, &mut random) {
-            Ok([base, copy, head]) => done.push(Block { base, copy, head, health: monitor.health() }),
-            Err(error @ TrialError::Interrupted) => return Err(error),
-            // A build that cannot run the scenario now cannot do so later.
-            Err(error @ (TrialError::Start { .. } | TrialError::NoResults { .. })) if done.is_empty() => {
-                return Err(error);
-            }
-            Err(error) if done.is_empty() && failures.len() == 2 => return Err(error),
-            Err(error) => failures.push(error),
+    let started = Instant::now();
+    let mut blocks = Blocks::default();
+    let mut undecided = String::new();
+
+    let mut metrics = loop {
+        progress(&format!("block {}{undecided}", blocks.done.len() + 1));
+        let is_added = blocks.add(pair, seed, &mut random)?;
+
+        let count = blocks.done.len();
+        let has_enough = count >= extent.blocks_min.max(1);
+        let is_over = has_enough && (count >= BLOCKS_MAX || started.elapsed() >= extent.time_max);
+        if is_over || blocks.failures.len() > count.max(LOOKS[0]) {
+            break blocks.judge(&pair.metrics);
         }
+        if is_added && has_enough && LOOKS.contains(&count) {
+            let results = blocks.judge(&pair.metrics);
+            let open = still_open(&results);
+            if open.is_empty() {
+                break results;
+            }
+            undecided = format!("; undecided: {}", open.join(", "));
+        }
+    };
+
+    let health = monitor.health();
+    let doubt = blocks.doubt();
+    let is_cut_short = !still_open(&metrics).is_empty();
+    for result in &mut metrics {
+        if result.verdict == Verdict::Inconclusive && result.notes.is_empty() && is_cut_short {
+            result.notes.push(what_would_decide(result, health.seconds));
+            result.notes.extend(health.problems());
+        }
+        result.doubt(doubt.as_slice());
     }
-    Ok(Round { blocks: done, failures, health: monitor.health() })
+    if doubt.is_none() {
+        metrics[0].notes.extend(blocks.replaced());
+    }
+    Ok(PairedComparison { metrics, second_round: None, health: vec![health], rounds: vec![blocks.done] })
 }
 
-impl Round {
-    fn judge(&self, metrics: &[Metric]) -> Vec<PairedResult> {
-        let mut disturbances = self.health.problems();
-        if self.failures.len() > self.blocks.len() / 4 {
-            let (count, first) = (self.failures.len(), &self.failures[0]);
-            disturbances.push(format!("{count} blocks failed; the first: {first}"));
-        } else if let Some(failure) = self.failures.iter().find(|failure| breaks_expectation(failure)) {
-            // To repeat such a block until it passes would hide a build that is sometimes wrong.
-            disturbances.push(format!("a block failed: {failure}"));
+/// The metrics for which more blocks can change the verdict of the gate.
+fn still_open(results: &[PairedResult]) -> Vec<&str> {
+    if results.iter().any(|result| result.verdict == Verdict::Regression) {
+        return Vec::new();
+    }
+    // Metrics that only warn do not prolong a gate, unless it has no others.
+    let has_blocking = results.iter().any(|result| result.metric.level == Level::Block);
+    let deciding = results.iter().filter(|result| !has_blocking || result.metric.level == Level::Block);
+    deciding
+        .filter(|result| result.verdict == Verdict::Inconclusive)
+        .map(|result| &*result.metric.name)
+        .collect()
+}
+
+/// For a metric that is undecided after so many seconds.
+fn what_would_decide(result: &PairedResult, seconds: f64) -> String {
+    if losing_load(&result.metric.name).is_some() {
+        return "this build may lose more requests, but too few blocks have a loss to be sure; lengthen the load, or raise \
+                --max-time"
+            .to_owned();
+    }
+
+    let blocks = result.series.base.len() as f64;
+    let more = match result.blocks_to_decide().map(|needed| needed.max(blocks) * SAFETY_FACTOR) {
+        Some(needed) if needed <= BLOCKS_MAX as f64 => {
+            let minutes = (needed / blocks * seconds / 60.0).ceil();
+            format!("about {needed:.0} blocks would decide it: pass `--max-time {minutes}min`")
         }
-        let mut results =
-            judge(metrics, metrics.iter().map(|metric| self.series(&metric.name)).collect(), &disturbances);
+        _ => "more blocks would hardly decide it: lengthen the load, or use a quieter machine".to_owned(),
+    };
+    let passing_limit = result.worse.and_then(|worse| worse.upper).map(|upper| (upper * 100.0).ceil());
+    let or_limit =
+        passing_limit.map(|limit| format!("; a limit of {limit} % would pass")).unwrap_or_default();
+    format!("the interval includes the limit, and {more}{or_limit}")
+}
 
-        // A whole search is one turn, so its noise does not cancel out, and could hide any regression.
-        let searched = results.iter_mut().filter(|result| self.has_margin(&result.metric.name));
-        searched.for_each(PairedResult::pass_only_if_decided);
+/// The blocks so far.
+#[derive(Default)]
+struct Blocks {
+    done: Vec<Block>,
+    /// Why blocks have no figures; they do not count.
+    failures: Vec<TrialError>,
+}
 
+impl Blocks {
+    /// Runs a block, and returns whether it has figures.
+    fn add(&mut self, pair: &Pair, seed: u64, random: &mut Random) -> Result<bool, Error> {
+        let monitor = HealthMonitor::start();
+        let is_first = self.done.is_empty();
+        let [base, head] = match turns::run([&pair.base, &pair.head], seed, pair.timeout, random) {
+            Ok(figures) => figures,
+            Err(error @ TrialError::Interrupted) => return Err(error.into()),
+            // A build that cannot run the scenario now cannot do so later.
+            Err(error @ (TrialError::Start { .. } | TrialError::NoResults { .. })) if is_first => {
+                return Err(error.into());
+            }
+            Err(error) if is_first && self.failures.len() == 2 => return Err(error.into()),
+            Err(error) => {
+                self.failures.push(error);
+                return Ok(false);
+            }
+        };
+
+        for (build, figures) in [("this build", &head), ("the base", &base)] {
+            if let Some(metric) =
+                pair.metrics.iter().find(|metric| is_first && !figures.contains_key(&metric.name))
+            {
+                let name = name_text(&metric.name);
+                return Err(format!(
+                    "`{name}` cannot be gated, because {build} does not measure it for this load"
+                )
+                .into());
+            }
+        }
+        self.done.push(Block { base, copy: NamedFigures::new(), head, health: monitor.health() });
+        Ok(true)
+    }
+
+    fn judge(&self, gated: &[Metric]) -> Vec<PairedResult> {
         // A file that gates the `errors` of a load says itself how many it accepts.
-        let names = self.blocks.iter().flat_map(|block| block.head.keys());
-        let losses: BTreeSet<&String> = names
-            .filter(|name| losing_load(name).is_some() && metrics.iter().all(|metric| metric.name != **name))
+        let figures = self.done.iter().flat_map(|block| block.base.iter().chain(&block.head));
+        let losses: BTreeSet<&String> = figures
+            .filter(|(name, count)| **count > 0.0 && losing_load(name).is_some())
+            .map(|(name, _)| name)
+            .filter(|name| gated.iter().all(|metric| metric.name != **name))
             .collect();
-        results.extend(losses.into_iter().filter_map(|name| judge_loss(name, self.series(name))));
+        let all: Vec<Metric> =
+            gated.iter().cloned().chain(losses.into_iter().map(|name| Metric::of_loss(name))).collect();
+
+        let mut results = judge(&all, gated.iter().map(|metric| self.series(&metric.name)).collect(), &[]);
+        results.extend(all[gated.len()..].iter().map(|loss| judge_loss(loss, self.series(&loss.name), &all)));
         results
     }
 
-    /// Whether a metric is a rate that a search has estimated.
-    fn has_margin(&self, metric: &str) -> bool {
-        let Some((load, figure)) = metric.rsplit_once('.') else { return false };
-        let is_reported = |name: String| self.blocks.iter().any(|block| block.head.contains_key(&name));
-        MARGINS
-            .iter()
-            .any(|(estimated, margin)| *estimated == figure && is_reported(format!("{load}.{margin}")))
+    /// How many blocks were replaced, if any were.
+    fn replaced(&self) -> Option<String> {
+        let first = self.failures.first()?;
+        Some(format!("{} failed; the first: {first}", plural(self.failures.len(), "block")))
     }
 
-    /// The values of a metric. A missing value is 0, which no ratio uses.
-    fn series(&self, metric: &str) -> Series {
-        let values = |arm: fn(&Block) -> &NamedFigures| {
-            self.blocks.iter().map(|block| arm(block).get(metric).copied().unwrap_or(0.0)).collect()
-        };
-        Series {
-            base: values(|block| &block.base),
-            copy: values(|block| &block.copy),
-            head: values(|block| &block.head),
+    /// Why the blocks that have figures cannot show that the head is good.
+    fn doubt(&self) -> Option<String> {
+        // To repeat such a block until it passes would hide a build that is sometimes wrong, hangs or crashes.
+        match self.failures.iter().find(|failure| !is_invalid(failure)) {
+            Some(failure) => Some(format!("a block failed: {failure}")),
+            None => self.replaced().filter(|_| self.failures.len() > self.done.len() / 4),
         }
     }
+
+    /// The values of a metric, in the blocks in which both builds have measured it.
+    fn series(&self, metric: &str) -> Series {
+        let pairs =
+            self.done.iter().filter_map(|block| Some((*block.base.get(metric)?, *block.head.get(metric)?)));
+        let (base, head) = pairs.unzip();
+        Series { base, copy: Vec::new(), head }
+    }
 }
 
-fn breaks_expectation(failure: &TrialError) -> bool {
-    matches!(failure, TrialError::Failed { outcome, .. } if outcome == Outcome::Fail.name())
+/// Whether a run has only measured nothing, which a busy machine can cause.
+fn is_invalid(failure: &TrialError) -> bool {
+    matches!(failure, TrialError::Failed { outcome, .. } if outcome == Outcome::Invalid.name())
 }
+
+/// A gate ends after so many blocks, unless it was asked for more.
+const BLOCKS_MAX: usize = LOOKS[LOOKS.len() - 1];
+/// With just the blocks that an estimate needs, every second gate would be undecided again.
+const SAFETY_FACTOR: f64 = 1.5;
 
 #[cfg(test)]
 mod tests {
-    use regatta_scenario::model::Level;
-
     use super::*;
 
-    /// The verdicts on twelve equal blocks in which the head loses so many requests, beside these failures.
-    fn verdicts(errors: f64, failures: Vec<TrialError>) -> Vec<(String, Verdict)> {
-        let figures =
-            |errors| NamedFigures::from([("l.p50_us".to_owned(), 9.0), ("l.errors".to_owned(), errors)]);
-        let block = Block {
-            base: figures(0.0),
-            copy: figures(0.0),
-            head: figures(errors),
+    /// Twelve blocks in which the base takes 100 µs. `head` gives the head's time and its lost requests in each block.
+    fn blocks(head: impl Fn(f64) -> [f64; 2]) -> Blocks {
+        let figures = |[p50, errors]: [f64; 2]| {
+            NamedFigures::from([("l.p50_us".to_owned(), p50), ("l.errors".to_owned(), errors)])
+        };
+        let block = |number: u8| Block {
+            base: figures([100.0, 0.0]),
+            copy: NamedFigures::new(),
+            head: figures(head(number.into())),
             health: Health::default(),
         };
-        let round = Round { blocks: vec![block; 12], failures, health: Health::default() };
+        Blocks { done: (0..12).map(block).collect(), failures: Vec::new() }
+    }
 
+    fn judged(blocks: &Blocks) -> Vec<PairedResult> {
         let name = "l.p50_us".to_owned();
-        let results =
-            round.judge(&[Metric { name, higher_is_better: false, threshold: 0.08, level: Level::Block }]);
-        results.into_iter().map(|result| (result.metric.name, result.verdict)).collect()
+        blocks.judge(&[Metric { name, higher_is_better: false, threshold: 0.08, level: Level::Block }])
     }
 
     #[test]
     fn a_loss_is_judged_although_no_gate_names_it() {
-        let expected = [("l.p50_us".to_owned(), Verdict::Pass), ("l.errors".to_owned(), Verdict::Regression)];
-        assert_eq!(verdicts(3.0, Vec::new()), expected);
-        assert_eq!(verdicts(0.0, Vec::new()), expected[..1]);
+        let verdicts =
+            |errors| judged(&blocks(|_| [100.0, errors])).iter().map(|it| it.verdict).collect::<Vec<_>>();
+        assert_eq!(verdicts(3.0), [Verdict::Pass, Verdict::Regression]);
+        assert_eq!(verdicts(0.0), [Verdict::Pass]);
     }
 
     #[test]
-    fn a_block_that_is_invalid_is_replaced_and_one_that_fails_is_not() {
-        let verdict = |outcome: &str| {
-            verdicts(0.0, vec![TrialError::Failed { outcome: outcome.to_owned(), detail: String::new() }])[0]
-                .1
-        };
-        assert_eq!([verdict("invalid"), verdict("fail")], [Verdict::Pass, Verdict::Inconclusive]);
+    fn a_block_that_is_invalid_is_replaced_and_one_that_fails_or_hangs_is_not() {
+        let doubt = |failures| Blocks { failures, ..blocks(|_| [100.0, 0.0]) }.doubt().unwrap_or_default();
+        let failed =
+            |outcome: &str| TrialError::Failed { outcome: outcome.to_owned(), detail: "why".to_owned() };
+        let invalid = |count| (0..count).map(|_| failed("invalid")).collect();
+
+        assert_eq!(doubt(invalid(3)), "");
+        assert_eq!(doubt(invalid(4)), "4 blocks failed; the first: the scenario's outcome is `invalid`: why");
+        assert_eq!(doubt(vec![failed("fail")]), "a block failed: the scenario's outcome is `fail`: why");
+        let hung = TrialError::Timeout(Duration::from_secs(120));
+        assert_eq!(doubt(vec![hung]), "a block failed: the trial took longer than 120 s");
     }
 
     #[test]
-    fn the_rate_of_a_search_is_inconclusive_only_if_its_noise_could_hide_a_regression() {
-        let verdict = |rate: f64, noise: f64| {
-            let figures =
-                |rate| NamedFigures::from([("l.rate".to_owned(), rate), ("l.rate_margin".to_owned(), 0.2)]);
-            let block = |number: u8| Block {
-                base: figures(100.0),
-                copy: figures(100.0),
-                head: figures(rate + noise * (f64::from(number) / 5.5 - 1.0)),
-                health: Health::default(),
-            };
-            let round = Round {
-                blocks: (0..12).map(block).collect(),
-                failures: Vec::new(),
-                health: Health::default(),
-            };
-            let name = "l.rate".to_owned();
-            round.judge(&[Metric { name, higher_is_better: true, threshold: 0.08, level: Level::Block }])[0]
-                .verdict
+    fn an_undecided_metric_says_what_would_decide_it() {
+        let advice = |middle: f64| {
+            let results = judged(&blocks(|number| [middle + 3.0 * (number - 5.5), 0.0]));
+            assert_eq!(still_open(&results), ["l.p50_us"]);
+            what_would_decide(&results[0], 60.0)
         };
-        assert_eq!(verdict(100.0, 5.0), Verdict::Pass);
-        assert_eq!(verdict(90.0, 30.0), Verdict::Inconclusive);
-        assert_eq!(verdict(60.0, 30.0), Verdict::Regression);
+        assert!(
+            advice(102.0)
+                .contains("blocks would decide it: pass `--max-time 5min`; a limit of 13 % would pass"),
+            "{}",
+            advice(102.0)
+        );
+        assert!(advice(108.0).contains("more blocks would hardly decide it"), "{}", advice(108.0));
     }
 }

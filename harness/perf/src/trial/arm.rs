@@ -141,12 +141,12 @@ impl Trial {
     }
 
     /// Grants a turn and waits for its end, as [`Self::wait`] does.
-    pub(super) fn take_turn(&mut self) -> Result<bool, TrialError> {
+    pub(super) fn take_turn(&mut self, timeout: Duration) -> Result<bool, TrialError> {
         if let Some(input) = &mut self.child.stdin {
             // Writing fails if the process has ended, which `wait` reports.
             let _ = writeln!(input, "{GO}").and_then(|()| input.flush());
         }
-        self.wait(TRIAL_TIMEOUT)
+        self.wait(timeout)
     }
 
     /// The results of a trial that has ended.

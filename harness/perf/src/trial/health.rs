@@ -1,6 +1,6 @@
 //! Whether the machine was quiet: processor time taken by the host or a quota, and datagrams that the kernel dropped.
 //!
-//! Only Linux reports these disturbances. They make the tier `paired` inconclusive, and `bench` warns of them.
+//! Only Linux reports these disturbances. `bench` warns of them, and the tier `paired` names them if it cannot decide.
 
 use std::path::Path;
 use std::time::Instant;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `arm` | one trial: starts the program and reads its results |
 //! | `turns` | several trials at the same time, of which one at a time measures |
-//! | `health` | whether the machine was quiet enough for its figures to count |
+//! | `health` | whether the machine was quiet |
 //! | `quota` | how long a CPU quota has stopped the trials |
 
 pub(crate) mod arm;

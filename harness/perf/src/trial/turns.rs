@@ -7,6 +7,7 @@
 //! differ by 15 to 20 % if each trial runs to its end before the next starts, and threads are not pinned to cores.
 
 use std::process::Stdio;
+use std::time::Duration;
 
 use regatta_scenario::random::Random;
 
@@ -14,19 +15,30 @@ use super::arm::{Arm, IN_TURNS, LONG, NamedFigures, TRIAL_TIMEOUT, Trial, figure
 use crate::error::TrialError;
 
 /// Runs one trial of each arm and returns their figures, in the order of `arms`. After an error no process is left.
+///
+/// `timeout` is that of the scenario. A turn may take so long, and at least [`TRIAL_TIMEOUT`].
 pub(crate) fn run<const N: usize>(
     arms: [&Arm; N],
     seed: u64,
+    timeout: Duration,
     random: &mut Random,
 ) -> Result<[NamedFigures; N], TrialError> {
+    let timeout = timeout.max(TRIAL_TIMEOUT);
+    // The program that starts first may get other cores or memory.
+    let mut order: Vec<usize> = (0..N).collect();
+    random.shuffle(&mut order);
     let mut trials = Vec::new();
-    for arm in arms {
-        let mut command = arm.command(seed);
-        trials.push(Trial::start(command.args([IN_TURNS, LONG]).stdin(Stdio::piped()), arm.program.stop())?);
+    for &index in &order {
+        let mut command = arms[index].command(seed);
+        trials.push(Trial::start(
+            command.args([IN_TURNS, LONG]).stdin(Stdio::piped()),
+            arms[index].program.stop(),
+        )?);
     }
+
     let mut ready = Vec::new();
     for trial in &mut trials {
-        if trial.wait(TRIAL_TIMEOUT)? {
+        if trial.wait(timeout)? {
             ready.push(trial);
         }
     }
@@ -34,15 +46,17 @@ pub(crate) fn run<const N: usize>(
         random.shuffle(&mut ready);
         let mut next = Vec::new();
         for trial in ready {
-            if trial.take_turn()? {
+            if trial.take_turn(timeout)? {
                 next.push(trial);
             }
         }
         ready = next;
     }
+
     let mut figures = std::array::from_fn(|_| NamedFigures::new());
-    for (figures, trial) in figures.iter_mut().zip(trials) {
-        *figures = figures_of(&trial.results()?[0])?;
+    for (index, trial) in order.into_iter().zip(trials) {
+        let measured = trial.results().and_then(|results| figures_of(&results[0]));
+        figures[index] = measured.map_err(|error| arms[index].program.locate(error))?;
     }
     Ok(figures)
 }
@@ -87,7 +101,7 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         let folder = tempfile::tempdir().expect("a folder");
         let arms = [arm(folder.path(), "a", 3, 1.0), arm(folder.path(), "b", 3, 2.0)];
         let mut random = Random::apart(1, "turns");
-        let figures = run([&arms[0], &arms[1]], 1, &mut random).expect("figures");
+        let figures = run([&arms[0], &arms[1]], 1, Duration::ZERO, &mut random).expect("figures");
         let p50: Vec<f64> = figures.iter().map(|figures| figures["latency.p50_us"]).collect();
         assert_eq!(p50, [1.0, 2.0]);
         let notes = fs::read_to_string(folder.path().join("notes")).expect("notes");
@@ -115,7 +129,7 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         fs::set_permissions(&bad, fs::Permissions::from_mode(0o755)).expect("may be run");
         let bad = Arm { program: program(&bad), ..good.clone() };
         let mut random = Random::apart(1, "turns");
-        let error = run([&bad, &bad], 1, &mut random).expect_err("no figures");
+        let error = run([&bad, &bad], 1, Duration::ZERO, &mut random).expect_err("no figures");
         assert_eq!(
             error.to_string(),
             "the program printed no results (exit code 64): error: unexpected argument '--in-turns' found; this build is \
@@ -123,7 +137,10 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         );
         let mut missing = good.clone();
         missing.program.path = folder.path().join("nowhere");
-        assert!(matches!(run([&good, &missing], 1, &mut random), Err(TrialError::Start { .. })));
+        assert!(matches!(
+            run([&good, &missing], 1, Duration::ZERO, &mut random),
+            Err(TrialError::Start { .. })
+        ));
     }
 
     #[test]
@@ -138,7 +155,7 @@ echo '{"scenarios":[{"outcome":"pass","figures":{"latency":{"p50_us":1.0}}}]}'
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("may be run");
         let tagged = Arm { program: program(&path), scenario: folder.path().join("any.toml"), world: None };
 
-        let [figures] = run([&tagged], 1, &mut Random::apart(1, "turns")).expect("figures");
+        let [figures] = run([&tagged], 1, Duration::ZERO, &mut Random::apart(1, "turns")).expect("figures");
         assert_eq!(figures.get("latency.p50_us"), Some(&1.0));
     }
 }

@@ -1,0 +1,183 @@
+//! What the base and the head run in the tier `paired`.
+//!
+//! Both get the head's scenario, so that they meet the same load. But a program belongs to its revision: the base runs in its
+//! own working tree, with its own table `[[process]]` for each program, and builds the programs there.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use regatta_scenario::model::Process;
+use regatta_scenario::{BuildCommand, Scenario, load_str};
+use regatta_text::name_text;
+use tempfile::TempDir;
+use toml::{Table, Value};
+
+use super::counters::parse;
+use super::metric::{check_figure, paired_metrics};
+use super::paired::{Pair, PairedComparison};
+use crate::error::Error;
+use crate::suite::{Base, Program, Suite};
+use crate::trial::Arm;
+
+/// How a remark begins that says that nothing is compared for a part of the service.
+pub(crate) const SAME_PROGRAM: &str = "both sides run the same program";
+
+/// Both builds, ready to be compared.
+pub(crate) struct Sides {
+    pub(crate) pair: Pair,
+    scenario: Scenario,
+    /// What a reader must know about the comparison.
+    remarks: Vec<String>,
+    /// Whether anything that the sides run can differ.
+    can_differ: bool,
+    /// Holds the base's scenario, if that is not the head's file.
+    _folder: TempDir,
+}
+
+impl Sides {
+    /// Builds the programs of both sides.
+    ///
+    /// # Errors
+    /// The scenario cannot compare these builds, or a program does not build.
+    pub(crate) fn prepare(
+        head: &Suite,
+        base: &Base,
+        file: &Path,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Self, Error> {
+        let vocabulary = &head.info.vocabulary;
+        let (scenario, metrics) = paired_metrics(file, vocabulary)?;
+        if !base.has_suite && scenario.programs().next().is_none() {
+            return Err(format!(
+                "--base has nothing to compare: this project has no suite, and no process of {} has a `command`; see \
+                 docs/GATE.md",
+                name_text(file)
+            )
+            .into());
+        }
+
+        let own = parse(&scenario.source)?;
+        let mut table = own.clone();
+        let of_base = base.checkout.counterpart(file).and_then(|file| fs::read_to_string(file).ok());
+        if let Some(of_base) = of_base.and_then(|text| text.parse().ok()) {
+            take_programs(&mut table, of_base);
+        }
+        let base_scenario = load_str(file, &table.to_string(), vocabulary).map_err(|mistakes| {
+            format!("the base's own [[process]] tables do not fit into {}:\n{mistakes}", name_text(file))
+        })?;
+
+        for (program, scenario) in [(&head.program, &scenario), (&base.program, &base_scenario[0])] {
+            for command in BuildCommand::all([scenario]) {
+                progress(&format!("building{}: {command}", program.place()));
+                program.build(command)?;
+            }
+        }
+
+        // A base with an earlier release of the harness would not know this key.
+        programs(&mut table).for_each(|process| drop(process.remove("build")));
+        let folder = tempfile::tempdir()?;
+        let head_file = std::path::absolute(file)?;
+        let mut base_file = head_file.clone();
+        if table != own {
+            base_file = folder.path().join(file.file_name().unwrap_or_default());
+            fs::write(&base_file, table.to_string())?;
+        }
+
+        let (mut remarks, programs_differ) = compare_programs(&scenario, &base_scenario[0]);
+        if scenario.programs().next().is_none() && head.program.id() == base.program.id() {
+            remarks.push(format!("{SAME_PROGRAM}: the two builds of the suite are identical"));
+        }
+        let arm = |program: &Program, scenario: PathBuf| Arm {
+            program: head.placed(program),
+            scenario,
+            world: None,
+        };
+        let pair = Pair {
+            base: arm(&base.program, base_file),
+            head: arm(&head.program, head_file),
+            metrics,
+            timeout: scenario.timeout,
+        };
+        Ok(Self { pair, scenario, remarks, can_differ: base.has_suite || programs_differ, _folder: folder })
+    }
+
+    /// Adds to the result what it does not show by itself.
+    pub(crate) fn annotate(&self, head: &Suite, comparison: &mut PairedComparison) {
+        let world = head.measuring_world(&self.scenario);
+        for result in &mut comparison.metrics {
+            if world.limits_to_sender(result.metric.load_and_figure().1) {
+                result.notes.push(
+                    "this is a figure of the OS process that sends, and not of the nodes that serve"
+                        .to_owned(),
+                );
+            }
+            if !self.can_differ {
+                result.doubt(&[
+                    "nothing that is measured comes from this project, so no change of it can show"
+                        .to_owned(),
+                ]);
+            }
+        }
+        if let Some(first) = comparison.metrics.first_mut() {
+            first.notes.extend_from_slice(&self.remarks);
+        }
+    }
+}
+
+/// Refuses a gate on a figure that the scenario does not measure, before anything is built for it.
+pub(crate) fn check_measured(head: &Suite, file: &Path) -> Result<(), Error> {
+    let (scenario, metrics) = paired_metrics(file, &head.info.vocabulary)?;
+    let world = head.measuring_world(&scenario);
+    metrics.iter().try_for_each(|metric| check_figure(&scenario, &metric.name, world))
+}
+
+/// Replaces each program of `scenario` by the program with the same place and label in `other`, if there is one.
+fn take_programs(scenario: &mut Table, mut other: Table) {
+    let mut others: Vec<Table> = programs(&mut other).map(std::mem::take).collect();
+    for process in programs(scenario) {
+        let is_same =
+            |other: &Table| ["on", "label"].into_iter().all(|key| other.get(key) == process.get(key));
+        let Some(index) = others.iter().position(is_same) else { continue };
+
+        let replaced = std::mem::replace(process, others.remove(index));
+        // The change that adds `build` to a file must be gated too.
+        if let Some(build) = replaced.get("build") {
+            process.entry("build").or_insert_with(|| build.clone());
+        }
+    }
+}
+
+fn programs(scenario: &mut Table) -> impl Iterator<Item = &mut Table> {
+    let processes = scenario.get_mut("process").and_then(Value::as_array_mut).into_iter().flatten();
+    processes.filter_map(Value::as_table_mut).filter(|process| process.contains_key("command"))
+}
+
+/// The remarks on the programs of both sides, and whether any program can differ between them.
+fn compare_programs(head: &Scenario, base: &Scenario) -> (Vec<String>, bool) {
+    let mut same = Vec::new();
+    let mut changed = Vec::new();
+    let mut can_differ = false;
+    for (process, program) in head.programs() {
+        let is_changed =
+            !base.processes.iter().any(|other| other.on == process.on && other.program == process.program);
+        can_differ |= is_changed || program.uses_project();
+        if is_changed {
+            changed.push(process);
+        } else if !program.uses_project() {
+            same.push(process);
+        }
+    }
+
+    let on = |processes: &[&Process]| {
+        let nodes: Vec<_> = processes.iter().map(|process| format!("`{}`", name_text(&process.on))).collect();
+        (!nodes.is_empty()).then(|| nodes.join(", "))
+    };
+    let remarks = [
+        on(&same).map(|nodes| {
+            format!("{SAME_PROGRAM} on {nodes}, because its [[process]] does not name `{{{{project}}}}`")
+        }),
+        on(&changed)
+            .map(|nodes| format!("the [[process]] on {nodes} has changed, and the base has run its own")),
+    ];
+    (remarks.into_iter().flatten().collect(), can_differ)
+}

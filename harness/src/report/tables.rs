@@ -28,7 +28,12 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         Some(margin) => {
             let [low, high] = interval_ends(load.rate, margin);
             let [low, high] = [low.floor(), high.ceil()].map(|end| grouped(end as u64));
-            format!("{rate} ± {:.1} % ({low} to {high}), p99 {}", margin * 100.0, time_text(load.p99_us))
+            let steady = format!(
+                "p99 {} over {:.0} s",
+                time_text(load.p99_us),
+                load.requests as f64 / load.offered_rate
+            );
+            format!("{rate} ± {:.1} % ({low} to {high}), {steady}", margin * 100.0)
         }
         None if knee.is_some() => format!("{rate} at the knee"),
         // Closed loads of messages do not read the exact clock of a simulation. Those through a client may send no datagram.
@@ -252,8 +257,13 @@ mod tests {
         assert_eq!(summary(load("closed", 64)), "12 345 replies/s with 64 in flight");
         assert_eq!(summary(Figures { errors: 1, ..load("flood", 0) }), "12 345 messages/s, one way, 1 error");
         assert_eq!(
-            summary(Figures { rate_margin: Some(0.043), ..load("search", 0) }),
-            "12 345 replies/s ± 4.3 % (11 836 to 12 876), p99 1099 µs"
+            summary(Figures {
+                rate_margin: Some(0.043),
+                requests: 360_000,
+                offered_rate: 12_000.0,
+                ..load("search", 0)
+            }),
+            "12 345 replies/s ± 4.3 % (11 836 to 12 876), p99 1099 µs over 30 s"
         );
         let steps = vec![Figures { rate: 7.0, ..Figures::default() }];
         assert_eq!(summary(Figures { knee: Some(0), steps, ..load("curve", 0) }), "7 replies/s at the knee");

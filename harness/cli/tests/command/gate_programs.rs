@@ -138,6 +138,8 @@ fn a_slower_program_is_a_regression_although_the_base_is_disturbed_in_one_block(
 fn the_base_runs_its_own_command() {
     let folder = repository(SCENARIO, &[TIME]);
     edit(&folder, FILE, r#"server.py", "1""#, r#"server.py", "3""#);
+    // This one has no counterpart in the base.
+    edit(&folder, FILE, "[[process]]", "[[process]]\non = 'web'\ncommand = ['sleep', '999']\n[[process]]");
     assert_ends(
         &gate(&folder),
         3,
@@ -179,10 +181,21 @@ fn a_gate_on_a_figure_that_is_not_the_services_is_refused() {
 }
 
 #[test]
+fn a_limit_on_a_change_for_the_better_is_refused() {
+    let folder = repository(SCENARIO, &[&TIME.replace("p50_us", "rate")]);
+    assert_ends(&gate(&folder), 64, &["would pass any change for the worse; use `max_decrease`"]);
+    assert_ends(&folder.regatta(["check", FILE]), 0, &["it would pass any worse `rate`"]);
+}
+
+#[test]
 fn a_run_builds_fills_in_variables_and_has_the_figures_of_the_node_that_serves() {
     let folder =
         repository(&SCENARIO.replace("path = \"/\"", "path = '/', headers.Token = '{{env.TOKEN}}'"), &[]);
     assert_ends(&folder.regatta(["run", FILE]), 2, &["need the environment variable `TOKEN`"]);
+
+    let refused = folder.command().args(["run", FILE]).env("TOKEN", "secret\n").output().expect("it runs");
+    let text = String::from_utf8_lossy(&refused.stdout);
+    assert!(text.contains("not sent with the value of `TOKEN`") && !text.contains("secret"), "{text}");
 
     let output =
         folder.command().args(["run", FILE, "--json", "-"]).env("TOKEN", "abc").output().expect("it runs");

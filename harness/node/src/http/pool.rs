@@ -41,6 +41,8 @@ use crate::behaviour::Failure;
 pub struct Pool {
     servers: Arc<[Server]>,
     turn: Arc<AtomicUsize>,
+    /// The requests that have needed a new connection.
+    opened: Arc<AtomicUsize>,
 }
 
 /// A response that was read to its end.
@@ -70,7 +72,11 @@ enum BodyUse {
 impl Pool {
     /// A pool without connections yet.
     pub fn new(servers: impl IntoIterator<Item = SocketAddr>) -> Self {
-        Self { servers: servers.into_iter().map(Server::new).collect(), turn: Arc::default() }
+        Self {
+            servers: servers.into_iter().map(Server::new).collect(),
+            turn: Arc::default(),
+            opened: Arc::default(),
+        }
     }
 
     /// Sends a request once, to the server whose turn it is. If this future is dropped, its connection is closed.
@@ -101,6 +107,10 @@ impl Pool {
 
         let begun = Instant::now();
         let idle = connection.idle_since.map(|since| begun - since);
+        if idle.is_none() && self.opened.fetch_add(1, Relaxed) >= OPENED_MANY {
+            let what = "needed yet another connection, which slows the client as its ports run low";
+            let _outside_a_load = ON_HINDRANCE.try_with(|count| count(server.address, what));
+        }
         let mut response = match Response::fetch(connection, outgoing).await {
             Ok(response) => {
                 server.handle_kept_open(idle.unwrap_or_default());
@@ -210,6 +220,9 @@ pub(super) fn reason(error: &io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split_once(" (os error").map_or(&*text, |(words, _)| words).to_owned()
 }
+
+/// A closed connection can hold its port for a minute. Linux has 28,000 ports, and searches long for one once half are taken.
+const OPENED_MANY: usize = 14_000;
 
 /// The reasons for a missing connection that lie with the client.
 pub(crate) const CLIENT_LIMITS: [&str; 2] = [NO_FILES, NO_PORTS];

@@ -75,6 +75,11 @@ impl Request {
         .await
     }
 
+    /// Whether HTTP allows its method, its path and its headers.
+    pub(crate) fn is_allowed(&self) -> bool {
+        self.outgoing().is_ok()
+    }
+
     pub(super) fn outgoing(&self) -> Result<Outgoing, Failure> {
         let Self { method, path, headers, body } = self;
         let mut request = Outgoing::new(Full::from(body.clone()));

@@ -50,13 +50,19 @@ pub(super) async fn run(
     let met = trials.iter().rposition(|trial| trial.holds(goal.or(Some(&search::GOAL))));
     let mut reported = trials[met.unwrap_or(0)].clone();
     reported.hindrances.add_all(&saturated.hindrances);
+    if met.is_none() {
+        reported
+            .hindrances
+            .add("curve without a step that meets the goal, whose figures are those of its lowest step");
+    }
+    // A closed load has no bursts, so it would always be the knee.
+    let points: Vec<_> = trials.iter().map(|trial| (trial.figures.rate, trial.figures.mean_us)).collect();
     trials.push(saturated);
 
     let mut figures = reported.report(load, &trials)?;
     if met.is_none() && goal.is_some() {
         figures.rate = 0.0;
     }
-    let points: Vec<_> = figures.steps.iter().map(|point| (point.rate, point.mean_us)).collect();
     figures.knee = knee(&points);
     figures.set(SATURATION_RATE, saturation);
     Ok(figures)

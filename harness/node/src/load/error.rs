@@ -64,7 +64,7 @@ pub(crate) enum LoadError {
     NoRate { why: String, saturation: f64 },
     /// A search has run out of time. The scenario needs this `timeout` for each of its searches.
     #[error(
-        "the search has run out of time before a steady load could hold; give the scenario a `timeout` of at least {}s \
+        "the search has run out of time before a steady load could hold; give the scenario a `timeout` of about {}s \
          for each search",
         .0.as_secs() + 1
     )]

@@ -101,7 +101,7 @@ pub(super) async fn measure(
     }
     if is_still_rising {
         trial.hindrances.add(&format!(
-            "the saturation is that of {in_flight_max} connections; raise `http.connections` to find the service's"
+            "saturation that is only that of {in_flight_max} connections; raise `http.connections`"
         ));
     }
     Ok(Saturation { trial, idle_response_time })

@@ -15,8 +15,9 @@ pub(crate) struct Slices(Mutex<LiteMap<String, Vec<Trial>>>);
 impl Slices {
     /// Adds the next slice of a load. Returns the figures of all slices if it was the last one.
     pub(super) fn add(&self, load: &Load, slice: Trial) -> Result<Option<Figures>, LoadError> {
-        // Without an error, the machine stalled for the whole slice. The other slices have figures.
-        if slice.figures.replies == 0 && slice.figures.errors > 0 {
+        // Messages that are all lost would make each further slice wait for long. Failed requests are a loss like any other,
+        // and without an error, the machine stalled for the whole slice.
+        if slice.figures.replies == 0 && slice.figures.errors > 0 && load.round.requests().is_none() {
             return Err(slice.why_nothing());
         }
         let mut all = self.0.lock();
@@ -37,7 +38,7 @@ fn merge(load: &Load, slices: &[Trial]) -> Result<Figures, LoadError> {
     let mut all = Trial::new(load, slices.first().map_or(0, |slice| slice.figures.in_flight));
     for slice in slices {
         all.append(slice);
-        if slice.figures.replies == 0 {
+        if slice.elapsed.is_zero() {
             all.elapsed += load.amount.length();
         }
     }

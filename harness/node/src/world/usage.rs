@@ -6,13 +6,10 @@ use std::time::Duration;
 
 use crate::world::backend::Usage;
 
-/// The unit of the times in `stat`, on every architecture that Rust's Linux targets have.
-const TICK: Duration = Duration::from_millis(10);
-
 /// What a child of this process has used; `None` once it is gone.
 pub(super) fn of_child(pid: u32) -> Option<Usage> {
     let process = Path::new("/proc").join(pid.to_string());
-    Some(Usage { time: times(&process)?.0, memory_kib: memory_kib(&process)? })
+    Some(Usage { time: exact_time(pid)?, memory_kib: memory_kib(&process)? })
 }
 
 /// What the processes below a waiter have used. `counts_node`: whether the node's own process runs code of the service.
@@ -22,6 +19,7 @@ pub(super) fn below(waiter: u32, counts_node: bool) -> Usage {
     /// The harness's own process on the node.
     const NODE: u32 = 2;
 
+    let outer_pids = descendants(waiter);
     let mut usage = Usage::default();
     // The waiter shares the node's mounts.
     for entry in fs::read_dir(format!("/proc/{waiter}/root/proc")).into_iter().flatten().flatten() {
@@ -35,35 +33,88 @@ pub(super) fn below(waiter: u32, counts_node: bool) -> Usage {
             usage.time += of_children;
         }
         if pid != INIT && (pid != NODE || counts_node) {
-            usage.time += own;
+            // Ticks are too coarse for a short load.
+            usage.time += outer_pids.get(&pid).and_then(|outer| exact_time(*outer)).unwrap_or(own);
             usage.memory_kib += memory_kib(&entry.path()).unwrap_or(0);
         }
     }
     usage
 }
 
+/// The pids that the processes below a waiter have here, by their pids in their namespace. Some kernels list no children.
+#[cfg(target_os = "linux")]
+fn descendants(waiter: u32) -> std::collections::BTreeMap<u32, u32> {
+    let mut found = std::collections::BTreeMap::new();
+    let mut parents = vec![waiter];
+    while let Some(parent) = parents.pop() {
+        for thread in fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten() {
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            for child in children.split_whitespace().filter_map(|pid| pid.parse().ok()) {
+                let status = fs::read_to_string(format!("/proc/{child}/status")).unwrap_or_default();
+                let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
+                found.extend(
+                    pids.and_then(|pids| Some((pids.split_whitespace().nth(1)?.parse().ok()?, child))),
+                );
+                parents.push(child);
+            }
+        }
+    }
+    found
+}
+
 /// The time of a process, and that of its children that have ended.
+#[cfg(target_os = "linux")]
 fn times(process: &Path) -> Option<(Duration, Duration)> {
+    /// The unit of the times in `stat`, on every architecture that Rust's Linux targets have.
+    const TICK: Duration = Duration::from_millis(10);
+
     let stat = fs::read_to_string(process.join("stat")).ok()?;
     // After the name come the fields from the third on, and `utime` is the fourteenth.
     let mut times =
         stat.rsplit_once(") ")?.1.split(' ').skip(11).map(|ticks| Some(TICK * ticks.parse().ok()?));
     let mut user_and_system = || Some(times.next()?? + times.next()??);
-    let own = user_and_system()?;
-    // Ticks are too coarse for a short load. The exact times miss the threads that have ended.
-    Some((own.max(exact_time_of_threads(process)), user_and_system()?))
+    Some((user_and_system()?, user_and_system()?))
 }
 
-fn exact_time_of_threads(process: &Path) -> Duration {
-    let threads = fs::read_dir(process.join("task")).into_iter().flatten().flatten();
-    let nanoseconds = threads.filter_map(|thread| {
-        fs::read_to_string(thread.path().join("schedstat")).ok()?.split(' ').next()?.parse::<u64>().ok()
-    });
-    Duration::from_nanos(nanoseconds.sum())
+/// The processor time of a process to the nanosecond, with that of its threads that have ended.
+#[cfg(target_os = "linux")]
+fn exact_time(pid: u32) -> Option<Duration> {
+    let pid = pid.try_into().ok()?;
+    let mut clock = 0;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: each call only writes to the variable that it is given.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid, &raw mut clock) == 0 && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_read.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn exact_time(_: u32) -> Option<Duration> {
+    None
 }
 
 /// Each page that it shares counts in part.
 fn memory_kib(process: &Path) -> Option<u64> {
     let sizes = fs::read_to_string(process.join("smaps_rollup")).ok()?;
     sizes.lines().find_map(|line| line.strip_prefix("Pss:"))?.split_whitespace().next()?.parse().ok()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_thread_that_has_ended_counts_to_less_than_a_tick() {
+        const WORK: Duration = Duration::from_millis(2);
+        let used = || of_child(std::process::id()).expect("this process runs").time;
+        let before = used();
+        let thread_time =
+            || Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime));
+        std::thread::spawn(move || while thread_time().is_ok_and(|time| time < WORK) {})
+            .join()
+            .expect("it ends");
+
+        assert!(used() - before >= WORK);
+    }
 }

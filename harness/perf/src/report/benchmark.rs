@@ -172,6 +172,16 @@ impl Benchmark {
             ["load", "how", "rate", "of each round", "saturation", "normalized", "p50", "p95", "p99"];
         let mut section = Section::new("Throughput, messages or round trips a second", &columns, 2, rows);
         section.notes = self.stalls(false);
+        section.notes.extend(self.loads(false).filter_map(|load| {
+            let knee = load.steps.get(load.knee?)?;
+            let text = format!(
+                "{} has its knee at {}/s, with a p99 of {}",
+                load.title(),
+                figure(knee.rate),
+                time_text(knee.p99_us)
+            );
+            Some(Note::new(Status::Neutral, text))
+        }));
         section.charts.extend(self.loads(false).filter(|load| load.steps.len() > 1).map(steps_chart));
         let has_faults = |load: &&LoadResult| load.over_time.len() > 1 && !load.faults.is_empty();
         section.charts.extend(self.loads(false).filter(has_faults).map(over_time_chart));

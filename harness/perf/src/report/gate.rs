@@ -264,7 +264,12 @@ fn paired_section(of: &PairedComparison) -> Section {
         at_level(test(of.verdict, &of.metric.name, cells, notes.cloned().collect()), of.metric.level)
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "interval", "limit"];
-    let mut section = Section::of_tests("Both builds in turns", &columns, of.metrics.iter().map(row));
+    // A loss that the tier has added has no ratio, and is in the section of lost requests.
+    let is_added_loss =
+        |of: &PairedResult| losing_load(&of.metric.name).is_some() && of.metric.threshold == 0.0;
+    let has_loss = |of: &PairedResult| of.series.base.iter().chain(&of.series.head).any(|count| *count > 0.0);
+    let rows = of.metrics.iter().filter(|of| !(is_added_loss(of) && has_loss(of))).map(row);
+    let mut section = Section::of_tests("Both builds in turns", &columns, rows);
 
     let blocks = of.metrics.first().map_or(0, |result| result.series.base.len());
     let seconds: f64 = of.health.iter().map(|health| health.seconds).sum();

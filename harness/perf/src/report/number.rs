@@ -43,7 +43,8 @@ pub(super) fn figure_or_dash(value: Option<f64>) -> String {
 
 /// A change as a percentage with its sign.
 pub(super) fn change(share: f64) -> String {
-    format!("{:+.1} %", share * 100.0)
+    // Adding 0 turns -0 into 0.
+    format!("{:+.1} %", (share * 1e3).round() / 10.0 + 0.0)
 }
 
 /// A share as a percentage, with a decimal only if it has one.

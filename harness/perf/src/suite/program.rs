@@ -108,15 +108,16 @@ impl Program {
         self.files.as_ref().map(|files| format!(" in {}", files.side)).unwrap_or_default()
     }
 
-    /// Adds to the error of a trial that it was not in the user's working tree.
+    /// Adds to the error of a trial with which files it has run.
     pub(crate) fn locate(&self, mut error: TrialError) -> TrialError {
-        if let (Some(files), TrialError::Failed { detail, .. } | TrialError::NoResults { detail, .. }) =
-            (&self.files, &mut error)
-        {
-            *detail = format!(
-                "{detail} (in {}, which has only the files of its commit and what a process's `build` makes of them)",
-                files.side
-            );
+        if let TrialError::Failed { detail, .. } | TrialError::NoResults { detail, .. } = &mut error {
+            *detail += &match &self.files {
+                Some(files) => format!(
+                    " (in {}, which has only the files of its commit and what a process's `build` makes of them)",
+                    files.side
+                ),
+                None => " (in the working tree)".to_owned(),
+            };
         }
         error
     }

@@ -46,7 +46,7 @@ impl Method {
 #[command(next_help_heading = "Measurement")]
 #[non_exhaustive]
 pub struct TimeLimit {
-    /// Add no more blocks after this time; what is undecided then is inconclusive.
+    /// Add no blocks beyond --blocks after this time; what is undecided then is inconclusive.
     #[arg(long, value_name = "TIME", default_value = MAX_TIME, value_parser = units::duration)]
     pub max_time: Duration,
 }

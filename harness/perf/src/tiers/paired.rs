@@ -3,7 +3,8 @@
 //! In each block the base and the head run one trial each. The tier adds blocks until the [rule](super::rule) has decided
 //! every metric that can fail the gate, has found a regression, or has no more time.
 //!
-//! No metric passes if more than a fifth of the blocks are invalid, or if a block fails in any other way.
+//! A block in which the harness could not keep up is replaced. No metric passes if that happens to more than a fifth of the
+//! blocks, or if a block fails in any other way.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -232,7 +233,7 @@ impl Blocks {
     /// Why the blocks that have figures cannot show that the head is good.
     fn doubt(&self) -> Option<String> {
         // To repeat such a block until it passes would hide a build that is sometimes wrong, hangs or crashes.
-        match self.failures.iter().find(|failure| !is_invalid(failure)) {
+        match self.failures.iter().find(|failure| !is_of_harness(failure)) {
             Some(failure) => Some(format!("a block failed: {failure}")),
             None => self.replaced().filter(|_| self.failures.len() > self.done.len() / 4),
         }
@@ -247,9 +248,11 @@ impl Blocks {
     }
 }
 
-/// Whether a run has only measured nothing, which a busy machine can cause.
-fn is_invalid(failure: &TrialError) -> bool {
-    matches!(failure, TrialError::Failed { outcome, .. } if outcome == Outcome::Invalid.name())
+/// Whether a run is invalid because the harness could not keep up, which a busy machine causes. Findings have only a text.
+fn is_of_harness(failure: &TrialError) -> bool {
+    let TrialError::Failed { outcome, detail } = failure else { return false };
+    let causes = ["the load generator was late", "the switch between the nodes was busy"];
+    outcome == Outcome::Invalid.name() && causes.iter().any(|cause| detail.starts_with(cause))
 }
 
 /// A gate ends after so many blocks, unless it was asked for more.
@@ -289,15 +292,22 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_is_invalid_is_replaced_and_one_that_fails_or_hangs_is_not() {
+    fn only_a_block_in_which_the_harness_was_late_is_replaced() {
         let doubt = |failures| Blocks { failures, ..blocks(|_| [100.0, 0.0]) }.doubt().unwrap_or_default();
-        let failed =
-            |outcome: &str| TrialError::Failed { outcome: outcome.to_owned(), detail: "why".to_owned() };
-        let invalid = |count| (0..count).map(|_| failed("invalid")).collect();
+        let failed = |outcome: &str, detail: &str| TrialError::Failed {
+            outcome: outcome.to_owned(),
+            detail: detail.to_owned(),
+        };
+        let late =
+            |count| (0..count).map(|_| failed("invalid", "the load generator was late: 2 %")).collect();
 
-        assert_eq!(doubt(invalid(3)), "");
-        assert_eq!(doubt(invalid(4)), "4 blocks failed; the first: the scenario's outcome is `invalid`: why");
-        assert_eq!(doubt(vec![failed("fail")]), "a block failed: the scenario's outcome is `fail`: why");
+        assert_eq!(doubt(late(3)), "");
+        assert!(doubt(late(4)).starts_with("4 blocks failed; the first: "));
+        for outcome in ["fail", "invalid"] {
+            let expected =
+                format!("a block failed: the scenario's outcome is `{outcome}`: every request has failed");
+            assert_eq!(doubt(vec![failed(outcome, "every request has failed")]), expected);
+        }
         let hung = TrialError::Timeout(Duration::from_secs(120));
         assert_eq!(doubt(vec![hung]), "a block failed: the trial took longer than 120 s");
     }

@@ -63,7 +63,7 @@ impl Sides {
             take_programs(&mut table, of_base);
         }
         let base_scenario = load_str(file, &table.to_string(), vocabulary).map_err(|mistakes| {
-            format!("the base's own [[process]] tables do not fit into {}:\n{mistakes}", name_text(file))
+            format!("the base's own [[process]] tables do not fit into {}; with them, it has these mistakes:\n{mistakes}", name_text(file))
         })?;
 
         for (program, scenario) in [(&head.program, &scenario), (&base.program, &base_scenario[0])] {
@@ -124,26 +124,44 @@ impl Sides {
     }
 }
 
-/// Refuses a gate on a figure that the scenario does not measure, before anything is built for it.
+/// Refuses a gate that cannot see a regression, before anything is built for it.
 pub(crate) fn check_measured(head: &Suite, file: &Path) -> Result<(), Error> {
     let (scenario, metrics) = paired_metrics(file, &head.info.vocabulary)?;
+    for gate in &scenario.gates {
+        if let Some(key) = scenario.missing_bound(gate) {
+            let metric = name_text(format!("{}.{}", gate.load, gate.figure));
+            return Err(
+                format!("the gate on `{metric}` would pass any change for the worse; use `{key}`").into()
+            );
+        }
+    }
+
     let world = head.measuring_world(&scenario);
     metrics.iter().try_for_each(|metric| check_figure(&scenario, &metric.name, world))
 }
 
-/// Replaces each program of `scenario` by the program with the same place and label in `other`, if there is one.
+/// Replaces each program of `scenario` by its counterpart in `other`, if there is one.
 fn take_programs(scenario: &mut Table, mut other: Table) {
     let mut others: Vec<Table> = programs(&mut other).map(std::mem::take).collect();
-    for process in programs(scenario) {
-        let is_same =
-            |other: &Table| ["on", "label"].into_iter().all(|key| other.get(key) == process.get(key));
-        let Some(index) = others.iter().position(is_same) else { continue };
+    let mut left: Vec<&mut Table> = programs(scenario).collect();
+    let executable = |process: &Table| process.get("command")?.get(0).cloned();
 
-        let replaced = std::mem::replace(process, others.remove(index));
-        // The change that adds `build` to a file must be gated too.
-        if let Some(build) = replaced.get("build") {
-            process.entry("build").or_insert_with(|| build.clone());
-        }
+    // A node may have several programs without a label. Those that start the same executable belong together first.
+    for needs_same_executable in [true, false] {
+        left.retain_mut(|process| {
+            let is_counterpart = |other: &Table| {
+                ["on", "label"].into_iter().all(|key| other.get(key) == process.get(key))
+                    && (!needs_same_executable || executable(other) == executable(process))
+            };
+            let Some(index) = others.iter().position(is_counterpart) else { return true };
+
+            let replaced = std::mem::replace(*process, others.remove(index));
+            // The change that adds `build` to a file must be gated too.
+            if let Some(build) = replaced.get("build") {
+                process.entry("build").or_insert_with(|| build.clone());
+            }
+            false
+        });
     }
 }
 

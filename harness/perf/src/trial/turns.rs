@@ -133,7 +133,7 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         assert_eq!(
             error.to_string(),
             "the program printed no results (exit code 64): error: unexpected argument '--in-turns' found; this build is \
-             too old to take turns"
+             too old to take turns (in the working tree)"
         );
         let mut missing = good.clone();
         missing.program.path = folder.path().join("nowhere");

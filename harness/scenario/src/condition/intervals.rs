@@ -15,7 +15,9 @@ const COMBINED_MAX: usize = 10;
 
 /// A condition holds for some rates in the interval of a search, and not for others.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("inconclusive, because {intervals}; use a quieter machine, or a bound outside of the interval")]
+#[error(
+    "inconclusive, because {intervals}; use a longer `timeout`, a quieter machine, or a bound outside of the interval"
+)]
 pub struct Undecided {
     intervals: String,
 }

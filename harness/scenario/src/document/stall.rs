@@ -55,12 +55,12 @@ impl fmt::Display for Stall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} of {} responses took {:.0} % of the time, the longest {:.1} ms beside a p99 of {:.0} µs",
+            "{} of {} responses took {:.0} % of the time, the longest {} beside a p99 of {}",
             self.responses,
             self.times.count,
             self.share * 100.0,
-            self.times.max_us / 1e3,
-            self.times.p99_us
+            super::time_text(self.times.max_us),
+            super::time_text(self.times.p99_us)
         )
     }
 }
@@ -113,7 +113,7 @@ mod tests {
         let stall = closed(&[(9_800, 40), (199, 65), (1, 64_000)]).stall().expect("a stall");
         assert_eq!(
             stall.to_string(),
-            "1 of 10000 responses took 14 % of the time, the longest 64.0 ms beside a p99 of 65 µs"
+            "1 of 10000 responses took 14 % of the time, the longest 64.0 ms beside a p99 of 65.0 µs"
         );
     }
 

@@ -2,10 +2,10 @@
 
 use regatta_types::words;
 
-use super::load::{INSTRUCTIONS, Load, LoadModel, SYSCALLS};
+use super::load::{Gate, GateRule, INSTRUCTIONS, Load, LoadModel, SYSCALLS};
 use super::requests::RequestClient;
 use super::scenario::{Scenario, World};
-use crate::document::{P95_US, SATURATION_RATE};
+use crate::document::{FigureInfo, P95_US, SATURATION_RATE};
 
 words! {
     /// What a node, or a group of nodes together, uses during a load. A gate names it as in `ask.web.memory_mib`.
@@ -108,6 +108,26 @@ impl Scenario {
             _ => load.why_never_measured(figure)?,
         };
         Some(why.to_owned())
+    }
+
+    /// The key that a gate should have instead, if all gates on its figure bound only a change for the better.
+    #[must_use]
+    pub fn missing_bound(&self, gate: &Gate) -> Option<&'static str> {
+        let known = FigureInfo::all().find(|figure| figure.name == gate.figure);
+        // The others are costs.
+        let higher_is_better = known.map_or(Some(false), |figure| figure.higher_is_better)?;
+        let bounds_worse = |other: &Gate| match other.rule {
+            GateRule::Paired { max_decrease, .. } => max_decrease.is_some() == higher_is_better,
+            GateRule::Exact => gate.rule == GateRule::Exact,
+        };
+
+        let mut on_figure =
+            self.gates.iter().filter(|other| other.load == gate.load && other.figure == gate.figure);
+        (!on_figure.any(bounds_worse)).then_some(if higher_is_better {
+            "max_decrease"
+        } else {
+            "max_increase"
+        })
     }
 
     fn why_not_of_nodes(&self, load: &Load, nodes: &str, figure: &str, world: World) -> Option<&'static str> {

@@ -27,6 +27,9 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
             let message =
                 format!("`regatta gate` refuses this gate: `{figure}` is not measured in `{world}`");
             f.nth("gate", index).warn("metric", message, &why);
+        } else if let Some(key) = scenario.missing_bound(gate) {
+            let message = format!("`regatta gate` refuses this gate: it would pass any worse `{figure}`");
+            f.nth("gate", index).warn("paired", message, &format!("use `{key}`"));
         }
     }
 

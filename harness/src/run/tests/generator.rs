@@ -193,6 +193,18 @@ fn a_request_that_a_server_drops_is_lost_and_not_sent_again() {
 }
 
 #[test]
+fn a_load_that_uses_up_many_ports_says_so() {
+    let http = format!("http = {{ to = 'n', port = {PORT}, path = '/', headers.Connection = 'close' }}");
+    let (report, _) =
+        run(World::Sim, "", GO, &format!("from = 'user1', model = 'closed', messages = 14_006, {http}"));
+    assert_note(
+        &report,
+        2,
+        "`n1` needed yet another connection, which slows the client as its ports run low",
+    );
+}
+
+#[test]
 fn what_a_load_has_not_measured_is_absent() {
     for client in [HTTP, "request = 'get'"] {
         let (report, _) =

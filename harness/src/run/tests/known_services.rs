@@ -156,7 +156,7 @@ fn a_service_that_is_too_slow_for_the_timeout_gets_advice_and_no_verdict() {
     let report =
         Service { work: 2_000, ..Service::ONE_WORKER }.run("model = 'search', goal.response_p99 = '20s'");
     assert!(
-        report.findings[0].message.contains("give the scenario a `timeout` of at least"),
+        report.findings[0].message.contains("give the scenario a `timeout` of about"),
         "{:?}",
         report.findings
     );
@@ -170,6 +170,8 @@ fn a_curve_reaches_saturation_and_reports_the_highest_step_that_meets_the_goal()
 
     assert_eq!(rates, [1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0, 8.0, 9.0, 10.0]);
     assert!(curve.get(SATURATION_RATE).is_some_and(|rate| (rate - 200.0).abs() < 1.0), "{curve:?}");
+    // The throughput of M/D/1 over its response time is greatest at a load of 2 - √2.
+    assert!(curve.knee.is_some_and(|knee| (5.0..=7.0).contains(&rates[knee])), "{:?}", curve.knee);
     assert!(curve.p99_us <= 30_000.0 && (95.0..125.0).contains(&curve.rate), "{}", curve.rate);
 }
 

@@ -170,6 +170,19 @@ fn one_request_that_outlasts_a_load_costs_only_its_own_place() {
 }
 
 #[test]
+fn a_slice_in_which_every_request_fails_is_a_loss() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add_request(
+        "ask",
+        |_| (),
+        async |(), request| if request.number < 5 { Err("down") } else { Ok(()) },
+    );
+
+    let report = run_load(World::Sim, "from = 'n1', model = 'closed', messages = 5, slices = 3", behaviours);
+    assert_eq!((figures(&report).replies, figures(&report).errors), (10, 5));
+}
+
+#[test]
 fn a_lack_of_ports_is_not_booked_to_the_service() {
     let mut behaviours = Behaviours::default();
     behaviours.add_request(

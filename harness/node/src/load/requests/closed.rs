@@ -93,7 +93,11 @@ enum Until {
 impl Shared {
     async fn repeat(self: Arc<Self>) {
         loop {
-            work::spin(self.work);
+            if !self.work.is_zero() {
+                work::spin(self.work);
+                // The executor must see what has happened to its sockets meanwhile, such as the close of a connection.
+                tokio::task::yield_now().await;
+            }
             let Some(begun) = self.begin() else { return };
             let result = self.requester.request().await;
             let ended = self.time.now();

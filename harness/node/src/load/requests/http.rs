@@ -70,7 +70,15 @@ impl Client {
             self.hindrances.lock().add(&kind);
         }
         let _permit = self.in_use.acquire().await;
-        let status = match self.pool.send_for_status(&self.fill_in(request)).await {
+        let request = self.fill_in(request);
+        // The usual error would quote a text with the values, which may be secrets.
+        if !self.variables.is_empty() && !request.is_allowed() {
+            let names = self.given.variables.join("`, `");
+            return Err(format!(
+                "the request is not sent with the value of `{names}`; look for a line break"
+            ));
+        }
+        let status = match self.pool.send_for_status(&request).await {
             Ok(status) => status,
             Err(Failure::NoEffect(kind) | Failure::Unknown(kind)) => return Err(kind),
         };

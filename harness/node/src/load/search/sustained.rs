@@ -163,10 +163,11 @@ impl Search {
         useful.min(allowed).min(for_requests(REQUESTS_MAX)).max(least)
     }
 
-    /// The time for the fewest measurements and a few steady loads. They may well be at half of this rate.
+    /// The time for the fewest measurements and a few steady loads. They may well be at a quarter of this rate, and the
+    /// saturation takes its time too.
     fn too_short(&self, rate: f64) -> End {
-        let [short, steady] = [Kind::Short, Kind::Steady].map(|kind| self.length(rate / 2.0, kind));
-        End::TooShort((short * 20 + steady * 3).max(self.time * 2))
+        let [short, steady] = [Kind::Short, Kind::Steady].map(|kind| self.length(rate / 4.0, kind));
+        End::TooShort((short * 30 + steady * 4).max(self.time * 2))
     }
 }
 

@@ -19,6 +19,8 @@ pub struct Log(pub(super) Vec<Decision>);
 pub(super) struct Decision {
     /// `None` for identical builds.
     pub(super) slowdown: Option<Slowdown>,
+    /// The work that was added to a message for a slower time, as a share of the time that it took before the self-test.
+    pub(super) work: Option<f64>,
     pub(super) verdict: Verdict,
     pub(super) seconds: f64,
     /// The result of the tier that has decided.

@@ -60,7 +60,7 @@ pub fn run_logged(
         };
         progress(&format!("self-test: {index} of {} decisions, now {task}", tasks.len()));
         let extent = Extent { blocks_min: method.blocks, time_max: limit.max_time.min(left) };
-        match tester.decide(*task, extent, method.seed ^ (index as u64) << 20) {
+        match tester.decide(*task, &log, extent, method.seed ^ (index as u64) << 20) {
             // The end of the self-test has cut it short, which says nothing about the gate.
             Ok(made) if made.verdict == Verdict::Inconclusive && started.elapsed() >= time => {
                 timed_out = true
@@ -164,9 +164,10 @@ impl<'a> Tester<'a> {
         placed.into_iter().map(|(_, task)| task).collect()
     }
 
-    fn decide(&self, task: Task, extent: Extent, seed: u64) -> Result<Decision, Error> {
+    fn decide(&self, task: Task, log: &Log, extent: Extent, seed: u64) -> Result<Decision, Error> {
         let started = Instant::now();
         let mut slowdown = None;
+        let mut work = None;
         let result = match (task, &self.counted) {
             (Task::IdenticalCounts | Task::MoreInstructions, Some((metric, scenario))) => {
                 let mut head = scenario.plain.clone();
@@ -180,8 +181,9 @@ impl<'a> Tester<'a> {
             _ => {
                 let mut pair = self.pair.clone();
                 if let Task::Slower(target) = task {
+                    let share = *work.insert(work_for(target, log));
                     pair.head.scenario = self.folder.join("slower.toml");
-                    fs::write(&pair.head.scenario, self.time.slow_down(&self.text, target, SLOWDOWN)?)?;
+                    fs::write(&pair.head.scenario, self.time.slow_down(&self.text, target, share)?)?;
                     pair.metrics.retain(|metric| Some(&*metric.name) != target.also_slows());
                     slowdown = Some(Slowdown { metric: target.metric().to_owned(), injected: SLOWDOWN });
                 }
@@ -193,7 +195,7 @@ impl<'a> Tester<'a> {
             Evidence::Paired(comparison) => comparison.verdict(),
             Evidence::Counts(result) => result.verdict,
         };
-        Ok(Decision { slowdown, verdict, seconds: started.elapsed().as_secs_f64(), result })
+        Ok(Decision { slowdown, work, verdict, seconds: started.elapsed().as_secs_f64(), result })
     }
 }
 
@@ -206,6 +208,17 @@ impl fmt::Display for Task {
             Self::MoreInstructions => f.write_str("more instructions"),
         }
     }
+}
+
+/// The share of work that makes a target slower by [`SLOWDOWN`], by the effect that work has had so far. On a busy machine, work
+/// also waits for the processor, so the plain share would be too easy to catch.
+fn work_for(target: Target, log: &Log) -> f64 {
+    let aimed =
+        log.0.iter().filter(|made| made.slowdown.as_ref().is_some_and(|it| it.metric == target.metric()));
+    let effects = aimed.filter_map(|made| Some(target.longer_by(made.on(target.metric())?.1?) / made.work?));
+    // The expected effect counts too, so that one noisy decision does not take the next one near the limit.
+    let effects: Vec<f64> = effects.chain([1.0]).collect();
+    SLOWDOWN / median(&effects).unwrap_or(1.0).clamp(1.0 / EFFECT_MAX, EFFECT_MAX)
 }
 
 /// How one metric was judged. `injected` is its slowdown, if the self-test has one for it.
@@ -232,6 +245,8 @@ fn summary(metric: &Metric, injected: Option<f64>, log: &Log) -> MetricSelfTest 
 /// The injected slowdown in time, as a share. Near a limit a decision takes minutes, so the tests of the rule cover that on
 /// recorded blocks.
 const SLOWDOWN: f64 = 0.20;
+/// If work seems to have a much greater or smaller effect than its size, the measurement is at fault.
+const EFFECT_MAX: f64 = 2.0;
 /// The injected slowdown in instructions.
 const COUNT_SLOWDOWN: f64 = 0.03;
 /// Decisions on a slower time for each one on more instructions, which hardly vary.
@@ -240,3 +255,36 @@ const TIMED_PER_COUNTED: u64 = 20;
 const FIRST_OF_EACH: f64 = 5.0;
 /// The share of the time in which decisions start. The rest is for the last of them.
 const SHARE_FOR_STARTS: f64 = 0.94;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tiers::paired::PairedComparison;
+    use crate::tiers::rule::{Series, judge};
+
+    #[test]
+    fn work_that_had_too_great_an_effect_is_reduced() {
+        let name = Target::Rate.metric().to_owned();
+        let metric =
+            Metric { name: name.clone(), higher_is_better: true, threshold: 0.08, level: Level::Block };
+        // The time between replies has grown by 30 %.
+        let series = Series { base: vec![130.0; 12], copy: Vec::new(), head: vec![100.0; 12] };
+        let metrics = judge(&[metric], vec![series], &[]);
+        let made = Decision {
+            slowdown: Some(Slowdown { metric: name, injected: SLOWDOWN }),
+            work: Some(SLOWDOWN),
+            verdict: Verdict::Regression,
+            seconds: 1.0,
+            result: Evidence::Paired(PairedComparison {
+                metrics,
+                second_round: None,
+                health: Vec::new(),
+                rounds: Vec::new(),
+            }),
+        };
+
+        let log = Log(vec![made; 2]);
+        assert!((work_for(Target::Rate, &log) - SLOWDOWN / 1.5).abs() < 1e-9);
+        assert_eq!(work_for(Target::RoundTrip, &log), SLOWDOWN);
+    }
+}

@@ -41,6 +41,11 @@ impl Target {
         }
     }
 
+    /// By which share its time has grown, if its metric is `worse` by this share.
+    pub(super) fn longer_by(self, worse: f64) -> f64 {
+        if matches!(self, Self::Rate) { worse / (1.0 - worse) } else { worse }
+    }
+
     /// The metric that the same work makes worse too.
     pub(super) const fn also_slows(self) -> Option<&'static str> {
         match self {

@@ -34,6 +34,7 @@ mod cluster {
     mod monitoring;
     mod names;
     mod network;
+    mod patterns;
     mod restart;
     mod roster;
     mod secret;

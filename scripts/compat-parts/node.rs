@@ -277,6 +277,21 @@ impl Side {
                     Err(error) => Ok(shown(error)),
                 }
             }
+            "remote-children" => {
+                use regatta::supervisor::{Supervisor, SupervisorSpec};
+
+                let child = node.remote_child("echo", [peer], "echo", Vec::new());
+                let supervisor = ctx.start::<Supervisor>(SupervisorSpec::default().child(child)).await?;
+                let first = supervisor.which_children(node.runtime()).await?[0].pid().ok_or("no child")?;
+                ctx.monitor(first);
+                ctx.exit(first, ExitReason::Killed);
+                ctx.recv().await;
+
+                let second = supervisor.which_children(node.runtime()).await?[0].pid().ok_or("no restart")?;
+                let answer = echo(ctx, second, "restarted").await;
+                node.runtime().stop(&supervisor, ExitReason::Shutdown).await?;
+                answer
+            }
             "renewal" => {
                 node.set_identity(&ClusterCa::load(argument)?.issue(node.name())?)?;
                 self.call().await

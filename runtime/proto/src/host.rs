@@ -16,7 +16,7 @@ use crate::connection::close::DisconnectReason;
 use crate::id::{Name, NodeId, NodeName, Pid, Reference};
 use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner};
 use crate::signal::{Delivery, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::mark::Mark;
 use crate::wire::query::{Query, QueryReply};
 
@@ -57,6 +57,20 @@ pub trait Host {
         spawner: Principal,
     ) {
         self.event(Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) });
+    }
+
+    /// [`supervised_spawn_requested`](Self::supervised_spawn_requested) for a supervisor that waits for a report. Peers send
+    /// those only after [`Engine::announce_child_starts`](crate::engine::Engine::announce_child_starts). The default sends none.
+    fn child_spawn_requested(
+        &mut self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: SpawnRequest,
+        spawner: Principal,
+        start: ChildStart,
+    ) {
+        drop(start);
+        self.supervised_spawn_requested(connection, caller, request, spawner);
     }
 
     /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.

@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 
 use crate::engine::Engine;
-use crate::id::{Incarnation, Name, NodeId, NodeName, Reference};
+use crate::id::{Incarnation, Name, NodeId, NodeName, Pid, Reference};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, Signal, TargetRef};
-use crate::spawn::SpawnRequest;
+use crate::spawn::{ChildStart, SpawnRequest};
 use crate::wire::control::{self, ControlBody};
 use crate::wire::frame::{self, BulkKind};
 use crate::wire::heartbeat::{Heartbeat, ProbeReply};
@@ -131,7 +131,14 @@ impl Hostile {
                     deadline: Duration::from_millis(self.number()),
                     args: body,
                 };
-                frame::put_spawn(&mut out, from, &request, false);
+                if number.is_multiple_of(2) {
+                    frame::put_spawn(&mut out, from, &request, false);
+                } else {
+                    let predecessors =
+                        self.some(|this| Pid::new(Incarnation::from_raw(this.incarnation()), to));
+                    let start = ChildStart::new(Reference::from_raw(to), predecessors);
+                    frame::put_child_spawn(&mut out, from, &request, &start);
+                }
             }
             6 => frame::put_request(
                 &mut out,
@@ -142,6 +149,7 @@ impl Hostile {
                 &body,
             ),
             7 => frame::put_refusal(&mut out, from, to, Reference::from_raw(number), name.as_str()),
+            8 => frame::put_leaving(&mut out, from),
             _ => frame::put_signal(&mut out, from, to, &self.signal(number, body)),
         }
         out
@@ -164,7 +172,7 @@ impl Hostile {
     }
 
     fn control(&mut self) -> ControlBody {
-        match self.random.u8(..9) {
+        match self.random.u8(..10) {
             0 | 1 => ControlBody::Names(self.names()),
             2 | 3 => ControlBody::Members(control::Members { members: self.some(Self::member) }),
             4 => ControlBody::Connections(self.connections()),
@@ -175,6 +183,10 @@ impl Hostile {
                     .some(|this| control::Released { name: this.name().to_string(), token: this.token() }),
                 ballots: self.some(Self::ballot),
                 seen: self.token(),
+            }),
+            8 => ControlBody::NamesExchange(control::NamesExchange {
+                asked: self.number(),
+                answered: self.number(),
             }),
             _ => ControlBody::Votes(control::Votes { votes: self.some(Self::vote), voters: self.number() }),
         }

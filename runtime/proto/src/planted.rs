@@ -115,6 +115,14 @@ bugs! {
     PathQueueFilled = "path-queue-filled",
     /// A connection ignores packets until its handshake is complete, so no two nodes ever connect.
     HandshakeIgnored = "handshake-ignored",
+    /// A process that has ended keeps its global names until the next turn of its node's network loop.
+    NameOutlivesProcess = "name-outlives-process",
+    /// A node that has delivered a `Down` lists the names of its process until their withdrawal arrives.
+    DownBeforeWithdrawal = "down-before-withdrawal",
+    /// The end of a child that has ended at once is sent before the reply to its remote spawn.
+    DownBeforeReply = "down-before-reply",
+    /// A supervisor counts it as a failure when a node that is starting or leaving refuses its child.
+    ImpatientSupervisor = "impatient-supervisor",
 }
 
 thread_local! {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use thiserror::Error;
 
-use crate::id::{Name, Reference};
+use crate::id::{Name, Pid, Reference};
 
 /// A request to start a process from a factory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,27 @@ pub struct SpawnRequest {
     pub args: Bytes,
 }
 
+/// What a supervisor adds to its [`SpawnRequest`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChildStart {
+    /// The reference of a call, whose reply says whether the child has started.
+    pub report: Reference,
+    /// Earlier processes of the same child. The node refuses with [`SpawnRefusal::NameTaken`] while one of them has a name there.
+    pub predecessors: Vec<Pid>,
+}
+
+impl ChildStart {
+    /// How many predecessors are sent and read at most. Each can cost the receiver an exchange of names.
+    pub const PREDECESSORS_MAX: usize = 8;
+
+    /// A start with these predecessors, of which the latest should come first.
+    #[must_use]
+    pub const fn new(report: Reference, predecessors: Vec<Pid>) -> Self {
+        Self { report, predecessors }
+    }
+}
+
 /// Why a remote spawn started no process.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SpawnRefusal {
@@ -37,8 +58,8 @@ pub enum SpawnRefusal {
     /// The caller's node has no right to use the factory, or to register the name. The factory may not exist.
     #[error("access denied")]
     Denied,
-    /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node is leaving.
-    #[error("the rate limit or the quota of processes is exceeded; try again later")]
+    /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node or its runtime is shutting down.
+    #[error("it is leaving, or the rate limit or the quota of processes is exceeded; try again later")]
     Limited,
     /// The factory rejected its arguments.
     ///

@@ -48,6 +48,7 @@ fn engine(config: EngineConfig) -> Engine {
     let mut engine = Engine::new(config);
     engine.announce_encodings();
     engine.announce_trace_contexts();
+    engine.announce_child_starts();
     engine
 }
 

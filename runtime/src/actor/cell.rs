@@ -574,3 +574,9 @@ pub(crate) const IS_SUPERVISOR: u16 = 1 << 8;
 pub(crate) const SELECTIVE: u16 = 1 << 9;
 /// The server is about to end. New calls and casts fail as if it had, so that their senders know that it did not see them.
 pub(crate) const TAKES_NO_REQUESTS: u16 = 1 << 10;
+/// The process, or a server that it started, was refused a name. If its start then fails, a later start may succeed.
+pub(crate) const WAS_REFUSED_A_NAME: u16 = 1 << 11;
+/// The process stops a unique server in order, so a shutdown stops it before the processes that the server may need.
+pub(crate) const RUNS_UNIQUE_SERVER: u16 = 1 << 12;
+/// The server's `init` has not returned yet.
+pub(crate) const IN_INIT: u16 = 1 << 13;

@@ -7,7 +7,7 @@ use regatta_proto::constants::drawn;
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
-use super::cell::{HELD, IS_SUPERVISOR, ProcessCell, SUSPENDED};
+use super::cell::{HELD, IS_SUPERVISOR, ProcessCell, RUNS_UNIQUE_SERVER, SUSPENDED};
 use super::exit;
 use super::process::ProcessHandle;
 use super::runtime::Runtime;
@@ -154,7 +154,8 @@ impl Runtime {
     ///
     /// 1. Each top-level supervisor gets an exit signal with [`ExitReason::Shutdown`], the latest first, and
     ///    has ended before the next one gets it. Each stops its children in its own order.
-    /// 2. All remaining processes get the same signal.
+    /// 2. [Unique servers](crate::ClusterNode::run_unique_server) are stopped, and waited for during up to half of the
+    ///    remaining time. Then all remaining processes get the same signal.
     /// 3. Processes that are still alive `grace` after the call are killed. If the supervisors took all of
     ///    that time, the others are killed without a signal.
     /// 4. Timers are dropped, and the runtime's own tasks and threads end. Blocking work is waited for.
@@ -169,12 +170,16 @@ impl Runtime {
     pub async fn shutdown_timeout(&self, grace: Duration) -> ShutdownReport {
         let before = self.inner.drops.unread.load(Ordering::Relaxed);
         self.close();
+        let begun = tokio::time::Instant::now();
         let asked = self.inner.table.len() as u64;
         let in_order = async {
             for top in self.top_supervisors().into_iter().rev() {
                 exit::take_exit(&top, self.node_pid(), ExitReason::Shutdown);
                 ProcessHandle { cell: top }.join().await;
             }
+            // A slow server must leave time for the others.
+            let share = grace.saturating_sub(begun.elapsed()) / 2;
+            let _late = tokio::time::timeout(share, self.stop_unique_servers()).await;
             self.each(|cell| exit::take_exit(cell, self.node_pid(), ExitReason::Shutdown));
             self.emptied().await;
         };
@@ -182,6 +187,9 @@ impl Runtime {
         if tokio::time::timeout(grace, in_order).await.is_err() {
             killed = self.each(exit::kill);
             let _late = tokio::time::timeout(grace, self.emptied()).await;
+        }
+        if let Some(remote) = self.remote() {
+            remote.runtime_ended();
         }
         let dropped_timers = self.inner.timers.drop_messages();
         let unresponsive = self.processes();
@@ -207,11 +215,24 @@ impl Runtime {
         }
     }
 
+    /// Tells their candidates to exit, and waits for them. A signal to such a server itself would skip its `terminate`.
+    async fn stop_unique_servers(&self) {
+        let mut candidates = Vec::new();
+        self.inner.table.scan(|_, cell| cell.has(RUNS_UNIQUE_SERVER), &mut |cell| {
+            exit::take_exit(&cell, self.node_pid(), ExitReason::Shutdown);
+            candidates.push(ProcessHandle { cell });
+        });
+        for candidate in candidates {
+            candidate.join().await;
+        }
+    }
+
     /// The supervisors whose parent is not a supervisor of this runtime, in order of their start.
     pub(crate) fn top_supervisors(&self) -> Vec<Arc<ProcessCell>> {
         let mut top: Vec<Arc<ProcessCell>> = Vec::new();
         self.inner.table.scan(|_, cell| cell.has(IS_SUPERVISOR), &mut |cell| {
-            if !self.inner.table.find(cell.meta.parent).is_some_and(|parent| parent.has(IS_SUPERVISOR)) {
+            let parent = self.parent(&cell).and_then(|parent| self.local(parent));
+            if !parent.is_some_and(|parent| parent.has(IS_SUPERVISOR)) {
                 top.insert(top.partition_point(|other| other.serial() < cell.serial()), cell);
             }
         });

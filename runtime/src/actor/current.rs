@@ -38,6 +38,11 @@ pub(crate) fn enter(pid: Pid) -> Entered {
     Entered { before: CURRENT.with(|current| current.replace(Some(pid))) }
 }
 
+/// Makes the following code run outside of any process, until the guard is dropped.
+pub(crate) fn leave() -> Entered {
+    Entered { before: CURRENT.with(Cell::take) }
+}
+
 /// Restores the previous value when it is dropped.
 #[must_use]
 pub(crate) struct Entered {

@@ -13,6 +13,7 @@ use super::cell::{IS_SERVER, ProcessCell};
 use super::error::SendError;
 use super::mailbox::{Envelope, Other};
 use super::pending_calls::CallEnd;
+use super::process::ProcessHandle;
 use super::propagation::Traced;
 use super::received::Received;
 use super::refusals::Refusal;
@@ -95,6 +96,37 @@ impl Runtime {
             && !cell.as_ref().is_some_and(|cell| monitors::expect_down(cell, child, reference))
         {
             self.signal(caller, child, Signal::Demonitor { reference });
+        }
+    }
+
+    /// The counterpart of [`adopt_remote`](Self::adopt_remote): makes the half of a link or monitor that the local `child` has.
+    /// If the child has ended, they fire with the reason of `process`, so the caller must have its half by then.
+    pub(crate) fn bind_child(
+        &self,
+        caller: Pid,
+        child: Pid,
+        process: Option<&ProcessHandle>,
+        link: bool,
+        monitor: Option<Reference>,
+    ) {
+        let cell = process.map(|process| &process.cell);
+        let reason =
+            || cell.and_then(|cell| cell.lock().relations().err().cloned()).unwrap_or(ExitReason::NoProc);
+        let fire = |signal| {
+            if self.is_here(caller) {
+                let _caller_has_ended = self.deliver(child, caller.serial(), signal);
+            } else {
+                self.signal(child.serial(), caller, signal);
+            }
+        };
+
+        if link && !cell.is_some_and(|cell| links::take_link(cell, caller)) {
+            fire(Signal::LinkExit(reason()));
+        }
+        if let Some(reference) = monitor
+            && !cell.is_some_and(|cell| monitors::take_monitor(cell, caller, reference))
+        {
+            fire(Signal::Down { reference, reason: reason() });
         }
     }
 

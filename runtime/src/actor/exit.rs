@@ -95,6 +95,9 @@ pub(crate) fn finish(cell: &Arc<ProcessCell>, outcome: ExitReason) {
     if unread > 0 {
         rt.inner.drops.unread.fetch_add(unread, Ordering::Relaxed);
     }
+    if tracked && let Some(remote) = rt.remote() {
+        remote.ending(cell.serial());
+    }
     if let Some(relations) = relations {
         rt.inner.registry.release(cell, &relations.names);
         rt.inner.aliases.release(&relations.aliases);

@@ -5,8 +5,9 @@
 
 use std::cell::RefCell;
 
-use regatta_proto::id::{Incarnation, Pid};
+use regatta_proto::id::Incarnation;
 
+use super::process::ProcessHandle;
 use super::runtime::Runtime;
 use crate::sync::thread_local;
 
@@ -16,7 +17,7 @@ thread_local! {
 
 struct Hold {
     of: Incarnation,
-    spawned: Vec<Pid>,
+    spawned: Vec<ProcessHandle>,
 }
 
 /// Restores the outer hold, however the call ends.
@@ -31,7 +32,7 @@ impl Drop for Restore {
 impl Runtime {
     /// Runs `call`. Returns its result and the processes of this runtime that it spawned on this thread.
     /// These are held until [`Runtime::release`]. If `call` panics, they are killed.
-    pub(crate) fn hold_spawned<T>(&self, call: impl FnOnce(&Self) -> T) -> (T, Vec<Pid>) {
+    pub(crate) fn hold_spawned<T>(&self, call: impl FnOnce(&Self) -> T) -> (T, Vec<ProcessHandle>) {
         let hold = Hold { of: self.incarnation(), spawned: Vec::new() };
         let restore = Restore(HOLD.with(|place| place.replace(Some(hold))));
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| call(self)));
@@ -40,9 +41,9 @@ impl Runtime {
         match result {
             Ok(result) => (result, held),
             Err(panic) => {
-                for pid in held {
-                    self.kill(pid);
-                    self.release(pid);
+                for process in held {
+                    process.kill();
+                    self.release(process.pid());
                 }
                 std::panic::resume_unwind(panic)
             }
@@ -56,10 +57,10 @@ pub(crate) fn is_on(of: Incarnation) -> bool {
 }
 
 /// Records a process that is held because of [`is_on`].
-pub(crate) fn note(pid: Pid) {
+pub(crate) fn note(process: ProcessHandle) {
     HOLD.with(|place| {
         if let Some(hold) = &mut *place.borrow_mut() {
-            hold.spawned.push(pid);
+            hold.spawned.push(process);
         }
     });
 }

@@ -3,6 +3,9 @@
 //! A name belongs to one live process, until the process ends or the name is unregistered with its pid. The
 //! map and the owner's cell agree: both change under the registry's lock and then the cell's. A process that
 //! has ended gets no name, so that its end finds all its names.
+//!
+//! A global name of a local process is in the map too. The process may also register that name locally, and then keeps it
+//! until both registrations have ended.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use regatta_proto::id::{Name, Pid};
 
-use super::cell::ProcessCell;
+use super::cell::{ProcessCell, WAS_REFUSED_A_NAME};
 use super::error::RegisterError;
 use super::runtime::Runtime;
 use crate::sync::RwLock;
@@ -19,16 +22,31 @@ use crate::sync::atomic::{AtomicU64, Ordering};
 /// The names of one runtime.
 #[derive(Default)]
 pub(crate) struct Registry {
-    names: RwLock<HashMap<Name, Arc<ProcessCell>, RandomState>>,
+    names: RwLock<HashMap<Name, Entry, RandomState>>,
     /// Counts the names that were unregistered.
     epoch: AtomicU64,
+}
+
+struct Entry {
+    cell: Arc<ProcessCell>,
+    is_local: bool,
+    global: Option<GlobalUse>,
+}
+
+/// What a global name means to its process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum GlobalUse {
+    /// The process has registered the name.
+    Registered,
+    /// The process is a server that was started under the name, and stops if it loses the name.
+    Essential,
 }
 
 impl Registry {
     /// The process that has the name.
     #[inline]
     pub(crate) fn find(&self, name: &str) -> Option<Arc<ProcessCell>> {
-        self.names.read().get(name).cloned()
+        self.names.read().get(name).map(|entry| Arc::clone(&entry.cell))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -37,27 +55,46 @@ impl Registry {
 
     /// Calls `visit` with each name and its process, in arbitrary order.
     pub(crate) fn each(&self, mut visit: impl FnMut(&Name, &ProcessCell)) {
-        self.names.read().iter().for_each(|(name, cell)| visit(name, cell));
+        self.names.read().iter().for_each(|(name, entry)| visit(name, &entry.cell));
     }
 
-    fn register(&self, name: Name, cell: Arc<ProcessCell>) -> Result<(), RegisterError> {
+    /// Without `global`, the registration is a local one.
+    fn register(
+        &self,
+        name: Name,
+        cell: Arc<ProcessCell>,
+        global: Option<GlobalUse>,
+    ) -> Result<(), RegisterError> {
+        let is_local = global.is_none();
         let mut names = self.names.write();
-        if let Some(owner) = names.get(&name)
-            && owner.is_alive()
+        if let Some(owner) = names.get_mut(&name)
+            && owner.cell.is_alive()
         {
-            return Err(RegisterError::Taken { by: owner.pid() });
+            if !Arc::ptr_eq(&owner.cell, &cell) || is_local && owner.is_local {
+                cell.set(WAS_REFUSED_A_NAME);
+                return Err(RegisterError::Taken { by: owner.cell.pid() });
+            }
+            owner.is_local |= is_local;
+            owner.global = owner.global.max(global);
+            return Ok(());
         }
+
         cell.lock().relations_mut().ok_or(RegisterError::NoProc)?.names.insert(name.clone());
-        let before = names.insert(name, cell);
+        let before = names.insert(name, Entry { cell, is_local, global });
         drop(names);
         drop(before);
         Ok(())
     }
 
-    fn unregister(&self, name: &str, owner: Pid) -> bool {
+    /// `end_one` ends one registration, and says whether another remains. Returns whether `owner` had the name.
+    fn unregister(&self, name: &str, owner: Pid, end_one: impl FnOnce(&mut Entry) -> bool) -> bool {
         let mut names = self.names.write();
-        let Some(cell) = names.get(name).filter(|cell| cell.pid() == owner) else { return false };
-        if let Some(my) = cell.lock().relations_if_any() {
+        let Some(entry) = names.get_mut(name).filter(|entry| entry.cell.pid() == owner) else { return false };
+        if end_one(entry) {
+            return true;
+        }
+
+        if let Some(my) = entry.cell.lock().relations_if_any() {
             my.names.remove(name);
         }
         self.epoch.fetch_add(1, Ordering::Release);
@@ -76,7 +113,7 @@ impl Registry {
         let mut names = self.names.write();
         for name in held {
             // Another process may have taken the name already, because it found this one dead.
-            if names.get(name).is_some_and(|owner| std::ptr::eq(&**owner, cell)) {
+            if names.get(name).is_some_and(|owner| std::ptr::eq(&*owner.cell, cell)) {
                 released.extend(names.remove(name));
             }
         }
@@ -102,17 +139,58 @@ impl Runtime {
     /// ```
     ///
     /// # Errors
-    /// [`RegisterError`]; the name was not registered. Registering a name again for the process that has it
-    /// fails with `Taken`.
+    /// [`RegisterError`]; the name was not registered. Registering a local name twice fails with `Taken`, but
+    /// a process may register its global name.
     pub fn register(&self, name: impl AsRef<str>, pid: Pid) -> Result<(), RegisterError> {
         let name = Name::new(name).map_err(|_| RegisterError::BadName)?;
         let cell = self.local(pid).ok_or(RegisterError::NoProc)?;
-        self.inner.registry.register(name, cell)
+        self.inner.registry.register(name, cell, None)
     }
 
     /// Unregisters a name if `owner` has it. Returns whether it had.
     pub fn unregister(&self, name: impl AsRef<str>, owner: Pid) -> bool {
-        self.inner.registry.unregister(name.as_ref(), owner)
+        let stays_global = |entry: &mut Entry| std::mem::take(&mut entry.is_local) && entry.global.is_some();
+        self.inner.registry.unregister(name.as_ref(), owner, stays_global)
+    }
+
+    /// Makes a global name of a local process work as a local name.
+    pub(crate) fn add_global_name(
+        &self,
+        name: Name,
+        pid: Pid,
+        usage: GlobalUse,
+    ) -> Result<(), RegisterError> {
+        let cell = self.local(pid).ok_or(RegisterError::NoProc)?;
+        self.inner.registry.register(name, cell, Some(usage))
+    }
+
+    /// Undoes [`add_global_name`](Self::add_global_name). Returns what the name meant to `owner`.
+    pub(crate) fn remove_global_name(&self, name: &str, owner: Pid) -> Option<GlobalUse> {
+        let mut usage = None;
+        self.inner.registry.unregister(name, owner, |entry| {
+            usage = entry.global.take();
+            entry.is_local
+        });
+        usage
+    }
+
+    /// The live server of this runtime that was started under a global name and has won it.
+    pub(crate) fn global_server(&self, name: &str) -> Option<Pid> {
+        let names = self.inner.registry.names.read();
+        let entry = names.get(name).filter(|entry| entry.global == Some(GlobalUse::Essential))?;
+        entry.cell.is_alive().then(|| entry.cell.pid())
+    }
+
+    /// Notes that a local process, or a server that it started, was refused a name.
+    pub(crate) fn note_refused_name(&self, pid: Pid) {
+        if let Some(cell) = self.local(pid) {
+            cell.set(WAS_REFUSED_A_NAME);
+        }
+    }
+
+    /// Whether this is a process of this runtime that has ended. Its node lists its global names for a moment longer.
+    pub(crate) fn has_ended_here(&self, pid: Pid) -> bool {
+        self.is_here(pid) && !self.is_alive(pid) && !planted!(NameOutlivesProcess)
     }
 
     /// The live process that is registered under the name.
@@ -124,7 +202,7 @@ impl Runtime {
     /// The process that holds a global name, as far as the runtime's node or client knows. `None` without a cluster.
     #[must_use]
     pub fn whereis_global(&self, name: &Name) -> Option<Pid> {
-        self.remote()?.whereis_global(name)
+        self.remote()?.whereis_global(name).filter(|pid| !self.has_ended_here(*pid))
     }
 
     /// Whether the process with this serial or alias has names that `matches` accepts.
@@ -145,8 +223,8 @@ impl Runtime {
     #[must_use]
     pub fn registered(&self) -> Vec<(Name, Pid)> {
         let names = self.inner.registry.names.read();
-        let live = names.iter().filter(|(_, cell)| cell.is_alive());
-        let mut live: Vec<_> = live.map(|(name, cell)| (name.clone(), cell.pid())).collect();
+        let live = names.iter().filter(|(_, entry)| entry.cell.is_alive());
+        let mut live: Vec<_> = live.map(|(name, entry)| (name.clone(), entry.cell.pid())).collect();
         drop(names);
         live.sort_unstable();
         live

@@ -28,7 +28,7 @@ pub(crate) struct Relations {
     pub(super) peer_signals: Option<Box<PeerSignals>>,
     pub(super) arrivals: Option<Box<Arrivals>>,
     pub(crate) label: Option<Arc<str>>,
-    /// Its parent, if that is on another node.
+    /// Its parent, if that is on another node or has used a factory.
     pub(crate) parent: Option<Pid>,
     /// Why it must end, once `STOP` is set.
     pub(super) exit: Option<ExitReason>,

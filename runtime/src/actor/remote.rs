@@ -40,6 +40,10 @@ pub enum DeliveryMode {
 /// The result of [`Remote::acked`].
 pub type AckFuture<'a> = Pin<Box<dyn Future<Output = Result<(), AckError>> + Send + 'a>>;
 
+/// The result of [`Remote::register_server`]: the process that has the name in the end, or why the server cannot have it.
+/// That reason is `Shutdown` if the node is leaving.
+pub type HolderFuture = Pin<Box<dyn Future<Output = Result<Pid, ExitReason>> + Send>>;
+
 /// The way of a runtime to processes of other nodes.
 pub trait Remote: Send + Sync + 'static {
     /// Queues a signal of the local process `from` (0 for the node itself) to a process of another node.
@@ -201,6 +205,25 @@ pub trait Remote: Send + Sync + 'static {
     /// A process that is [tracked](Runtime::track) has ended. Its exit signals and `Down`s are queued
     /// already.
     fn ended(&self, serial: u64);
+
+    /// Like [`ended`](Self::ended), but called before the links and monitors of the process fire. The default does nothing.
+    fn ending(&self, serial: u64) {
+        let _ = serial;
+    }
+
+    /// Registers a starting server under a global name, for [`Runtime::start_global`]. The default refuses.
+    fn register_server(&self, name: Name, server: Pid) -> HolderFuture {
+        let _ = (name, server);
+        Box::pin(async { Err(ExitReason::custom("the node of this runtime has no global names")) })
+    }
+
+    /// Whether the node is leaving its cluster or has left. The default is `false`.
+    fn is_leaving(&self) -> bool {
+        false
+    }
+
+    /// The runtime has shut down, and runs no more processes. The default does nothing.
+    fn runtime_ended(&self) {}
 }
 
 /// # Plumbing: attaching a node

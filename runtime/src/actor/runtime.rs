@@ -336,7 +336,7 @@ impl Runtime {
         self.inner.started_at + Duration::from_nanos(ns)
     }
 
-    pub(super) fn is_closing(&self) -> bool {
+    pub(crate) fn is_closing(&self) -> bool {
         self.inner.closing.load(Ordering::SeqCst)
     }
 

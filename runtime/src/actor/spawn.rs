@@ -135,7 +135,7 @@ impl Runtime {
         let cell = Arc::new(ProcessCell::new(self.clone(), meta, flags, body_bytes, limits, relations));
         self.inner.table.insert(Arc::clone(&cell));
         if caught {
-            hold::note(cell.pid());
+            hold::note(ProcessHandle { cell: Arc::clone(&cell) });
         }
         match link {
             Some(other) if self.is_here(other) => {

@@ -287,8 +287,8 @@ impl ClusterNode {
     /// socket. Returns at once; [`ended`](Self::ended) waits for the end. The runtime and its processes
     /// continue without the cluster.
     ///
-    /// [Unique processes](Self::run_unique) of this node first get 5 s to end. Calls in flight are not waited for:
-    /// [`leave`](Self::leave) does that.
+    /// [Unique processes](Self::run_unique) and [global servers](Runtime::start_global) of this node first get 5 s to end.
+    /// Calls in flight are not waited for: [`leave`](Self::leave) does that.
     pub fn shutdown(&self) {
         self.core().shutdown_in_order();
     }

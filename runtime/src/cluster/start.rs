@@ -159,6 +159,7 @@ impl ClusterNodeBuilder {
         engine.set_tcp(self.tcp);
         engine.announce_encodings();
         engine.announce_trace_contexts();
+        engine.announce_child_starts();
         engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
@@ -166,7 +167,10 @@ impl ClusterNodeBuilder {
         let rounds = self.roster.map(|roster| roster::Rounds::new(&core, roster));
         core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
         core.life.awaits_serving.store(self.expects_serving, Ordering::Relaxed);
-        if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
+        if !runtime.attach_remote(Arc::new(RemoteNodes {
+            node: Arc::downgrade(&core),
+            register_server: super::names::register_server,
+        })) {
             return Err(BindError::RuntimeInUse);
         }
         tracing::info!(node = %core.id.name, incarnation = %core.id.incarnation, %addr, "node started");

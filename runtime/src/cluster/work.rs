@@ -6,9 +6,7 @@ use super::state::work::Work;
 /// Does work that may run user code. The engine must not be locked by this thread.
 pub(super) fn perform(core: &Core, work: Work) {
     match work {
-        Work::Spawn { connection, spawner, caller, request, is_supervised } => {
-            core.run_factory(connection, &spawner, caller, &request, is_supervised);
-        }
+        Work::Spawn { peer, order } => core.spawn_for_peer(peer, order),
         Work::AnswerQuery { asker, query } => core.serve(asker, query),
         Work::NameLost { name, serial, winner, policy } => {
             core.name_lost(&name, serial, &winner, policy);

@@ -119,9 +119,9 @@ pub enum StartError {
     /// The name is not valid: it must have 1 to 255 bytes and no control characters.
     #[error("invalid name: use 1 to 255 bytes without control characters")]
     BadName,
-    /// No node that could run the process is connected. Contains each node with its error. A supervisor tries again until
-    /// one is connected, and does not count that as restarts.
-    #[error("no node that could run it is connected: {0}")]
+    /// No node that could run the process is connected and ready. Contains each node with its error. A supervisor tries
+    /// again, and does not count that as restarts.
+    #[error("no node that could run it is connected and ready: {0}")]
     Unreachable(String),
     /// `init` returned this reason or panicked, or the process was ended before `init` returned.
     #[error("the server did not start: {0}")]

@@ -24,6 +24,8 @@
 // | `reference` | `ServerRef`, and how a server is found |
 // | `scratch` | the buffer of small encoded bodies |
 // | `start`, `run` | starting and stopping a server, and its process |
+// | `starting` | a start that is under way, and what its failure means to a supervisor |
+// | `global` | servers that are started under a global name |
 // | `call`, `local_call` | the caller's side of calls and casts |
 // | `timers` | casts that are sent later |
 // | `spans` | the spans of a distributed trace |
@@ -37,6 +39,7 @@ mod codec;
 mod encoding;
 mod error;
 mod forward;
+mod global;
 mod local_call;
 mod reference;
 mod reply;
@@ -44,6 +47,7 @@ mod run;
 mod scratch;
 mod spans;
 mod start;
+mod starting;
 #[cfg(test)]
 #[cfg(not(feature = "model"))]
 mod tests;
@@ -59,9 +63,11 @@ use serde::de::DeserializeOwned;
 pub use call::CALL_TIMEOUT;
 pub use codec::{Codec, CodecError, LocalOnly};
 pub use error::{CallError, StartError};
+pub(crate) use global::is_lost_name;
 pub use reference::{ServerAddress, ServerRef};
 pub use reply::ReplyTo;
 pub use start::ServerOptions;
+pub(crate) use starting::{StartFailure, StartingServer, Wait};
 
 use crate::actor::{Context, Received};
 
@@ -172,9 +178,10 @@ pub trait Server: Sized + Send + 'static {
         async { Next::Continue }
     }
 
-    /// Handles everything else that arrives: messages, trapped exits, `Down`s. The default does nothing.
+    /// Handles everything else that arrives: messages, trapped exits, `Down`s. The default drops it, and logs a warning if it is
+    /// the notice of a lost global name.
     fn info(&mut self, received: Received, ctx: &mut Context) -> impl Future<Output = Next> + Send {
-        let _ = (received, ctx);
+        global::warn_of_dropped_notice(&received, ctx);
         async { Next::Continue }
     }
 

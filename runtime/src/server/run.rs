@@ -10,8 +10,9 @@ use tokio::sync::oneshot;
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reply::ReplyTo;
 use super::spans::{self, HandlerSpan, InSpan};
-use super::{Next, Server, StartError, encoding};
-use crate::actor::cell::SUSPENDED;
+use super::starting::{StartFailure, Wait};
+use super::{Next, Server, StartError, encoding, global};
+use crate::actor::cell::{IN_INIT, SUSPENDED, WAS_REFUSED_A_NAME};
 use crate::actor::propagation::Traced;
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
@@ -20,7 +21,13 @@ use crate::actor::{Context, Received, RegisterError, foreign, links};
 use crate::sync::atomic::Ordering;
 
 /// Reports the result of the start.
-pub(super) type Started = oneshot::Sender<Result<(), StartError>>;
+type Started = oneshot::Sender<Result<(), StartFailure>>;
+
+/// The names that a server has yet to register.
+pub(super) struct Names {
+    pub(super) local: Option<String>,
+    pub(super) global: Option<String>,
+}
 
 /// Makes a local server end, after it has handled the earlier entries of its mailbox.
 pub(super) struct Stop(pub(super) ExitReason);
@@ -42,20 +49,12 @@ impl TypedMessage for Stop {
 pub(super) async fn serve<S: Server>(
     mut ctx: Context,
     args: S::Args,
-    name: Option<String>,
+    names: Names,
     started: Started,
 ) -> ExitReason {
-    let (mut server, started) = match begin::<S>(&mut ctx, args, name).await {
-        Ok(server) => (server, started),
-        Err((error, reason)) => {
-            // A local parent gets the error, so the link must not fire as well. A remote parent has only the link.
-            if let Some(parent) = parent(&ctx).filter(|parent| ctx.runtime().is_here(*parent)) {
-                links::unlink(ctx.cell(), parent);
-            }
-            ctx.ends();
-            let _ignored = started.send(Err(error));
-            return reason;
-        }
+    let mut server = match begin::<S>(&mut ctx, args, names).await {
+        Ok(server) => server,
+        Err(failure) => return fail(&mut ctx, failure, started),
     };
     let _ignored = started.send(Ok(()));
     let reason = loop {
@@ -102,28 +101,47 @@ pub(super) async fn serve<S: Server>(
     reason
 }
 
-/// Registers the name and creates the server. The name comes first, so that a server whose name is taken does
+/// Registers the names and creates the server. The names come first, so that a server whose name is taken does
 /// nothing else.
-async fn begin<S: Server>(
-    ctx: &mut Context,
-    args: S::Args,
-    name: Option<String>,
-) -> Result<S, (StartError, ExitReason)> {
-    if let Some(name) = name {
-        ctx.register(name).map_err(|error| {
-            let error = match error {
-                RegisterError::Taken { by } => StartError::Taken { by },
-                RegisterError::BadName => StartError::BadName,
-                RegisterError::NoProc => StartError::Init(ExitReason::NoProc),
-            };
-            let reason = ExitReason::custom(error.to_string());
-            (error, reason)
+async fn begin<S: Server>(ctx: &mut Context, args: S::Args, names: Names) -> Result<S, StartFailure> {
+    if let Some(name) = names.local {
+        ctx.register(name).map_err(|error| match error {
+            RegisterError::Taken { by } => StartError::Taken { by },
+            RegisterError::BadName => StartError::BadName,
+            RegisterError::NoProc => StartError::Init(ExitReason::NoProc),
         })?;
     }
+    if let Some(name) = names.global {
+        global::register(ctx, name).await?;
+    }
+
+    ctx.cell().set(IN_INIT);
     let made = foreign::catch_async(S::init(args, ctx)).await;
-    made.map_err(ExitReason::Panic)
-        .and_then(|made| made)
-        .map_err(|reason| (StartError::Init(reason.clone()), reason))
+    ctx.cell().clear(IN_INIT);
+    Ok(made.map_err(ExitReason::Panic).flatten().map_err(StartError::Init)?)
+}
+
+/// Reports a failed start, and returns the exit reason.
+fn fail(ctx: &mut Context, mut failure: StartFailure, started: Started) -> ExitReason {
+    if ctx.cell().has(WAS_REFUSED_A_NAME) {
+        failure.wait = failure.wait.max(Wait::Bounded);
+    }
+    // A local parent gets the error, so the link must not fire as well. A remote parent may have only the link.
+    if let Some(parent) = parent(ctx).filter(|parent| ctx.runtime().is_here(*parent)) {
+        links::unlink(ctx.cell(), parent);
+        // If the parent's start fails in turn, as a supervisor's does, that has the same cause.
+        if failure.wait == Wait::Bounded {
+            ctx.runtime().note_refused_name(parent);
+        }
+    }
+
+    let reason = match &failure.error {
+        StartError::Init(reason) => reason.clone(),
+        error => ExitReason::custom(error.to_string()),
+    };
+    ctx.ends();
+    let _ignored = started.send(Err(failure));
+    reason
 }
 
 /// The reason of an exit signal from the parent or the node, which ends the server.

@@ -8,7 +8,8 @@ use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
 use super::reference::ServerRef;
-use super::run::{self, Started, Stop};
+use super::run::{self, Names, Stop};
+use super::starting::StartingServer;
 use super::{Server, StartError};
 use crate::actor::cell::{IS_SERVER, TAKES_NO_REQUESTS};
 use crate::actor::typed_message::PendingMessage;
@@ -70,30 +71,14 @@ impl Runtime {
         options: ServerOptions,
         args: S::Args,
     ) -> Result<ServerRef<S>, StartError> {
-        let process = self.start_process::<S>(options, SpawnOptions::default(), args).await?;
-        Ok(ServerRef::from_pid(process.pid()))
-    }
-
-    pub(crate) async fn start_process<S: Server>(
-        &self,
-        options: ServerOptions,
-        spawn: SpawnOptions,
-        args: S::Args,
-    ) -> Result<ProcessHandle, StartError> {
-        let (started, start) = oneshot::channel();
-        let process = self.launch_server::<S>(options, spawn, args, started);
-        match start.await {
-            Ok(Ok(())) => Ok(process),
-            Ok(Err(error)) => Err(error),
-            // The process was ended from outside before `init` had returned.
-            Err(_) => Err(StartError::Init(process.join().await)),
-        }
+        self.launch_server::<S>(options, None, SpawnOptions::default(), args).reference().await
     }
 
     /// Spawns a server that starts with the arguments that `args` returns, or ends if it returns none.
     pub(crate) fn start_later<S: Server>(
         &self,
         options: ServerOptions,
+        global: Option<String>,
         args: impl Future<Output = Option<S::Args>> + Send + 'static,
     ) -> ProcessHandle {
         let ServerOptions { name, label, mailbox } = options;
@@ -101,13 +86,14 @@ impl Runtime {
         let spawn = SpawnOptions { label, mailbox, ..SpawnOptions::default() };
         self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| async move {
             let Some(args) = args.await else { return ExitReason::Shutdown };
-            run::serve::<S>(ctx, args, name, oneshot::channel().0).await
+            run::serve::<S>(ctx, args, Names { local: name, global }, oneshot::channel().0).await
         })
     }
 
     /// Starts a server without waiting for its `init`. If that fails, the process ends with its reason.
     ///
-    /// This is for functions that cannot wait, such as the factories of a node:
+    /// This is for functions that cannot wait, such as the factories of a node. The supervisor of a
+    /// [`remote_child`](crate::ClusterNode::remote_child) waits for the `init`.
     ///
     /// ```
     /// use regatta::server::ServerOptions;
@@ -120,20 +106,27 @@ impl Runtime {
     /// }
     /// ```
     pub fn spawn_server<S: Server>(&self, options: ServerOptions, args: S::Args) -> ProcessHandle {
-        self.launch_server::<S>(options, SpawnOptions::default(), args, oneshot::channel().0)
+        self.launch_server::<S>(options, None, SpawnOptions::default(), args).detach()
     }
 
-    fn launch_server<S: Server>(
+    pub(super) fn launch_server<S: Server>(
         &self,
         options: ServerOptions,
+        global: Option<String>,
         spawn: SpawnOptions,
         args: S::Args,
-        started: Started,
-    ) -> ProcessHandle {
+    ) -> StartingServer {
         let ServerOptions { name, label, mailbox } = options;
         let label = Some(label.unwrap_or_else(|| type_name::<S>().to_owned()));
         let spawn = SpawnOptions { label, mailbox, ..spawn };
-        self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| run::serve::<S>(ctx, args, name, started))
+
+        let (started, outcome) = oneshot::channel();
+        let process = self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| {
+            // The name works as soon as the spawn returns. If that fails, the process tries again and reports the error.
+            let local = name.filter(|name| ctx.register(name).is_err());
+            run::serve::<S>(ctx, args, Names { local, global }, started)
+        });
+        StartingServer { process, outcome }
     }
 
     /// Makes a local server end with `reason`, after it has handled the earlier entries of its mailbox, and
@@ -152,16 +145,16 @@ impl Runtime {
         Ok(ProcessHandle { cell }.join().await)
     }
 
-    /// Asks a process to end with [`ExitReason::Shutdown`]. A server handles the requests that it has, takes no more, and
+    /// Asks a process to end with `reason`. A server handles the requests that it has, takes no more, and
     /// runs [`Server::terminate`]. Returns `false` if its mailbox has no room for that: ask again later.
-    pub(crate) fn ask_to_end(&self, process: &ProcessHandle) -> bool {
+    pub(crate) fn ask_to_end(&self, process: &ProcessHandle, reason: ExitReason) -> bool {
         if !process.cell.has(IS_SERVER) {
-            self.exit_from(self.node_pid(), process.pid(), ExitReason::Shutdown);
+            self.exit_from(self.node_pid(), process.pid(), reason);
             return true;
         }
 
         process.cell.set(TAKES_NO_REQUESTS);
-        let stop = PendingMessage::new(std::sync::Arc::new(Stop(ExitReason::Shutdown)));
+        let stop = PendingMessage::new(std::sync::Arc::new(Stop(reason)));
         !matches!(process.cell.post_last(stop), Err((SendError::MailboxFull, _)))
     }
 
@@ -179,8 +172,7 @@ impl Context {
     /// As [`Runtime::start`].
     pub async fn start<S: Server>(&self, args: S::Args) -> Result<ServerRef<S>, StartError> {
         let spawn = SpawnOptions { parent: Some(self.pid()), ..SpawnOptions::default() };
-        let process = self.runtime().start_process::<S>(ServerOptions::default(), spawn, args).await?;
-        Ok(ServerRef::from_pid(process.pid()))
+        self.runtime().launch_server::<S>(ServerOptions::default(), None, spawn, args).reference().await
     }
 
     /// Like [`start`](Self::start), and links the server to this process before it runs. If the start fails,
@@ -201,9 +193,17 @@ impl Context {
         options: ServerOptions,
         args: S::Args,
     ) -> Result<ServerRef<S>, StartError> {
-        let (me, rt) = (self.pid(), self.runtime());
-        let spawn = SpawnOptions { parent: Some(me), link: Some(me), ..SpawnOptions::default() };
-        let process = rt.start_process::<S>(options, spawn, args).await?;
-        Ok(ServerRef::from_pid(process.pid()))
+        self.launch_linked::<S>(options, None, args).reference().await
+    }
+
+    pub(crate) fn launch_linked<S: Server>(
+        &self,
+        options: ServerOptions,
+        global: Option<String>,
+        args: S::Args,
+    ) -> StartingServer {
+        let spawn =
+            SpawnOptions { parent: Some(self.pid()), link: Some(self.pid()), ..SpawnOptions::default() };
+        self.runtime().launch_server::<S>(options, global, spawn, args)
     }
 }

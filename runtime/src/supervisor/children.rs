@@ -9,6 +9,7 @@ use super::control::ChildState;
 use super::spec::{ChildSpec, Restart};
 use super::strategy::ChildView;
 use crate::actor::TimerRef;
+use crate::server::StartError;
 
 /// A child's place in the order. Never reused.
 pub(super) type Key = u64;
@@ -17,8 +18,12 @@ pub(super) type Key = u64;
 pub(super) struct Child {
     pub(super) spec: ChildSpec,
     pub(super) state: ChildState,
-    /// The next attempt to start it, while no node that could run it is connected.
+    /// The next attempt to start it, while it waits for a node or a name.
     pub(super) retry: Option<TimerRef>,
+    /// What it waits for, as last logged.
+    pub(super) awaits: Option<StartError>,
+    /// Since when it waits for something that must come within a bound.
+    pub(super) bounded_since: Option<Instant>,
     pub(super) restarts: u64,
     pub(super) restarted_at: Option<Instant>,
 }
@@ -47,7 +52,15 @@ impl Children {
         }
         self.by_key.insert(
             key,
-            Child { spec, state: ChildState::Stopped, retry: None, restarts: 0, restarted_at: None },
+            Child {
+                spec,
+                state: ChildState::Stopped,
+                retry: None,
+                awaits: None,
+                bounded_since: None,
+                restarts: 0,
+                restarted_at: None,
+            },
         );
         key
     }
@@ -68,6 +81,8 @@ impl Children {
         }
         if let ChildState::Running(pid) = state {
             child.retry = None;
+            child.awaits = None;
+            child.bounded_since = None;
             self.by_pid.insert(pid, key);
         }
     }

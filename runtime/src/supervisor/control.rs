@@ -4,13 +4,15 @@ use std::fmt;
 use std::time::Duration;
 
 use regatta_proto::id::Pid;
+use regatta_proto::limits::NEVER;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::run::Supervisor;
 use super::spec::{ChildKind, ChildSpec, Restart};
-use crate::actor::Runtime;
-use crate::server::{CallError, LocalOnly, ServerRef, StartError};
+use crate::actor::cell::IN_INIT;
+use crate::actor::{Runtime, current};
+use crate::server::{CALL_TIMEOUT, CallError, LocalOnly, ServerRef, StartError};
 
 /// A request to a supervisor. Usually made with the methods of [`ServerRef<Supervisor>`](ServerRef).
 #[derive(Debug, Serialize, Deserialize)]
@@ -78,7 +80,7 @@ impl ChildInfo {
 pub enum ChildState {
     /// It runs, as this process.
     Running(Pid),
-    /// Its last start failed, and is tried again.
+    /// Its last start failed or must wait, and is tried again.
     Restarting,
     /// It has ended or was stopped.
     Stopped,
@@ -132,6 +134,22 @@ pub enum SupervisorError {
     UnexpectedReply,
 }
 
+impl SupervisorError {
+    /// Whether the supervisor may have carried out the request, for example before it ended or its connection was lost.
+    #[must_use]
+    pub const fn may_have_happened(&self) -> bool {
+        match self {
+            Self::Call(error) => error.may_have_happened(),
+            // The child was not added, but a process may run on a node that has not answered, until its link ends it.
+            Self::Child(ChildError::Start(StartError::Unreachable(_))) | Self::UnexpectedReply => true,
+            Self::Child(_) => false,
+        }
+    }
+}
+
+/// A supervisor handles one request at a time, and none while it starts or stops a child. A request that changes its children
+/// waits without a limit, as in OTP, unless a server makes it in its `init`. Then it times out after 5 s, like the other
+/// requests. Neither a timeout nor dropping the future cancels a request.
 impl ServerRef<Supervisor> {
     /// Lists the children, in the order of their start.
     ///
@@ -158,17 +176,17 @@ impl ServerRef<Supervisor> {
     /// Adds a child and starts it, after the others. The supervisor must be on this node.
     ///
     /// # Errors
-    /// [`SupervisorError`]; the child was not added.
+    /// [`SupervisorError`]. Unless it [may have happened](SupervisorError::may_have_happened), the child was not added.
     pub async fn start_child(&self, rt: &Runtime, child: ChildSpec) -> Result<Pid, SupervisorError> {
-        started(rt.call(self, SupervisorRequest::StartChild(LocalOnly(child))).await?)
+        started(self.change(rt, SupervisorRequest::StartChild(LocalOnly(child))).await?)
     }
 
     /// Starts a stopped child again.
     ///
     /// # Errors
-    /// [`SupervisorError`]; the child is as before.
+    /// [`SupervisorError`]. Unless it [may have happened](SupervisorError::may_have_happened), the child is as before.
     pub async fn restart_child(&self, rt: &Runtime, id: impl Into<String>) -> Result<Pid, SupervisorError> {
-        started(rt.call(self, SupervisorRequest::RestartChild(id.into())).await?)
+        started(self.change(rt, SupervisorRequest::RestartChild(id.into())).await?)
     }
 
     /// Stops a child. Unless it is temporary, the supervisor keeps it, and
@@ -177,7 +195,7 @@ impl ServerRef<Supervisor> {
     /// # Errors
     /// [`SupervisorError`].
     pub async fn terminate_child(&self, rt: &Runtime, id: impl Into<String>) -> Result<(), SupervisorError> {
-        done(rt.call(self, SupervisorRequest::TerminateChild(id.into())).await?)
+        done(self.change(rt, SupervisorRequest::TerminateChild(id.into())).await?)
     }
 
     /// Stops the child with this pid. With [`Strategy::Dynamic`](super::Strategy::Dynamic), children have no
@@ -186,7 +204,7 @@ impl ServerRef<Supervisor> {
     /// # Errors
     /// [`SupervisorError`].
     pub async fn terminate_child_pid(&self, rt: &Runtime, pid: Pid) -> Result<(), SupervisorError> {
-        done(rt.call(self, SupervisorRequest::TerminateChildPid(pid)).await?)
+        done(self.change(rt, SupervisorRequest::TerminateChildPid(pid)).await?)
     }
 
     /// Removes a stopped child.
@@ -194,7 +212,14 @@ impl ServerRef<Supervisor> {
     /// # Errors
     /// [`SupervisorError`].
     pub async fn delete_child(&self, rt: &Runtime, id: impl Into<String>) -> Result<(), SupervisorError> {
-        done(rt.call(self, SupervisorRequest::DeleteChild(id.into())).await?)
+        done(self.change(rt, SupervisorRequest::DeleteChild(id.into())).await?)
+    }
+
+    /// Sends a request that changes the children.
+    async fn change(&self, rt: &Runtime, request: SupervisorRequest) -> Result<SupervisorReply, CallError> {
+        // The supervisor may be waiting for the caller's own `init`.
+        let is_in_init = current().and_then(|caller| rt.local(caller)).is_some_and(|cell| cell.has(IN_INIT));
+        rt.call_timeout(self, request, if is_in_init { CALL_TIMEOUT } else { NEVER }).await
     }
 }
 

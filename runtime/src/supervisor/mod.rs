@@ -14,6 +14,7 @@
 // | File | Its job |
 // |---|---|
 // | `spec` | what is supervised, and how |
+// | `starter` | the ways to start a child |
 // | `run` | the supervisor's process, which is a server |
 // | `control` | its requests and replies |
 // | `children` | its children, in the order of their start |
@@ -27,6 +28,7 @@ mod control;
 mod intensity;
 mod run;
 mod spec;
+pub(crate) mod starter;
 mod stopping;
 mod strategy;
 #[cfg(test)]
@@ -37,6 +39,7 @@ mod tree;
 pub use control::{
     ChildCounts, ChildError, ChildInfo, ChildState, SupervisorError, SupervisorReply, SupervisorRequest,
 };
+pub(crate) use run::BOUNDED_WAIT;
 pub use run::Supervisor;
 pub use spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};
 pub use tree::{SupervisorTree, TreeChild};

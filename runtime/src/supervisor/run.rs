@@ -15,7 +15,7 @@ use super::stopping::{StoppingChild, StoppingChildren};
 use super::strategy::{self, Plan};
 use crate::actor::cell::IS_SUPERVISOR;
 use crate::actor::{Context, Received, foreign};
-use crate::server::{LocalOnly, Next, ReplyTo, Server, StartError};
+use crate::server::{LocalOnly, Next, ReplyTo, Server, StartError, StartFailure, Wait};
 
 /// A process that starts other processes and restarts them when they end.
 ///
@@ -26,13 +26,16 @@ use crate::server::{LocalOnly, Next, ReplyTo, Server, StartError};
 /// use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 /// use regatta::{ExitReason, Runtime};
 ///
-/// # #[tokio::main(flavor = "current_thread")]
+/// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let rt = Runtime::new();
-/// let worker = ChildSpec::process("worker", |mut ctx| async move {
+/// let worker = ChildSpec::process("worker", |mut ctx| {
+///     // The supervisor waits for this part, but not for the first poll of the future.
 ///     ctx.register("worker").expect("the previous worker has ended");
-///     let _order = ctx.recv().await;
-///     panic!("out of order");
+///     async move {
+///         let _order = ctx.recv().await;
+///         panic!("out of order");
+///     }
 /// });
 /// let spec = SupervisorSpec::new(Strategy::OneForOne).child(worker);
 /// let supervisor = rt.start::<Supervisor>(spec).await?;
@@ -122,7 +125,7 @@ impl Server for Supervisor {
         match self.children.find_mut(key).map(|child| (child.retry.take(), child.state)) {
             // There may be another one since this was sent.
             Some((Some(timer), _)) => drop(ctx.runtime().cancel_timer(timer)),
-            Some((None, ChildState::Restarting)) => return self.ended(key, &FAILED, ctx).await,
+            Some((None, ChildState::Restarting)) => return self.ended(key, &FAILED, true, ctx).await,
             // It was stopped, started or deleted in the meantime. Others may still wait behind it.
             _ => {}
         }
@@ -138,7 +141,11 @@ impl Server for Supervisor {
         {
             tracing::warn!(supervisor = %ctx.pid(), child = %child.spec.id, pid = %from, %reason, "child ended");
         }
-        self.ended(key, &reason, ctx).await
+        let has_failed =
+            self.children.find(key).is_some_and(|child| child.spec.starter.has_failed(&reason, ctx));
+        // A transient child that its node has stopped has not finished its work.
+        let reason = if !has_failed && reason == ExitReason::Shutdown { FAILED } else { reason };
+        self.ended(key, &reason, has_failed, ctx).await
     }
 
     async fn terminate(&mut self, _: &ExitReason, ctx: &mut Context) {
@@ -148,14 +155,14 @@ impl Server for Supervisor {
 
 impl Supervisor {
     /// Restarts what must be restarted after a child has ended or failed to start.
-    async fn ended(&mut self, key: Key, reason: &ExitReason, ctx: &mut Context) -> Next {
+    async fn ended(&mut self, key: Key, reason: &ExitReason, has_failed: bool, ctx: &mut Context) -> Next {
         let (keys, members) = match self.strategy {
             Strategy::OneForOne | Strategy::Dynamic => self.children.member(key),
             Strategy::OneForAll | Strategy::RestForOne => self.children.members(),
         };
         let ended = keys.iter().position(|other| *other == key).expect("the key is that of a child");
         let Plan { stop, forget, start } = strategy::plan(self.strategy, &members, ended, reason);
-        if !start.is_empty() && !self.intensity.restart(ctx.runtime().clock().now()) {
+        if has_failed && !start.is_empty() && !self.intensity.restart(ctx.runtime().clock().now()) {
             tracing::error!(supervisor = %ctx.pid(), "too many restarts: the supervisor ends");
             return Next::Stop(ExitReason::Shutdown);
         }
@@ -176,7 +183,8 @@ impl Supervisor {
 
     async fn start_or_retry(&mut self, keys: Vec<Key>, ctx: &mut Context) -> Next {
         if let Err((key, error)) = self.start_in_order(keys, ctx).await {
-            tracing::warn!(supervisor = %ctx.pid(), %error, "restart of a child failed");
+            let child = self.children.find(key).map_or("", |child| &child.spec.id);
+            tracing::warn!(supervisor = %ctx.pid(), %child, %error, "restart of a child failed");
             self.children.set(key, ChildState::Restarting);
             // The retry comes after the other entries of the mailbox. It counts as another restart, so that a
             // supervisor does not retry for ever.
@@ -188,7 +196,7 @@ impl Supervisor {
         Next::Continue
     }
 
-    /// Starts children one after the other. If no node that could run one of them is connected, that one is tried again
+    /// Starts children one after the other. If one of them must wait for a node or a name, it is tried again
     /// later, and so are those behind it if the strategy gives them an order.
     ///
     /// # Errors
@@ -198,24 +206,40 @@ impl Supervisor {
         while let Some(key) = keys.next() {
             match self.start(key, ctx).await {
                 Ok(_) => {}
-                Err(StartError::Unreachable(nodes)) => {
-                    self.start_later(key, &nodes, ctx);
+                Err(failure) if self.may_wait(key, failure.wait, ctx) => {
+                    self.start_later(key, failure.error, ctx);
                     if self.has_order() {
                         keys.by_ref().for_each(|behind| self.children.set(behind, ChildState::Restarting));
                     }
                 }
-                Err(error) => return Err((key, error)),
+                Err(failure) => return Err((key, failure.error)),
             }
         }
         Ok(())
     }
 
-    fn start_later(&mut self, key: Key, nodes: &str, ctx: &Context) {
+    /// Whether the child still waits, after a start that has not succeeded.
+    fn may_wait(&mut self, key: Key, wait: Wait, ctx: &Context) -> bool {
         let child = self.children.find_mut(key).expect("the key is that of a child");
-        if child.state != ChildState::Restarting {
-            let (supervisor, child) = (ctx.pid(), &child.spec.id);
-            tracing::warn!(%supervisor, %child, nodes, "the child starts once a node that can run it is connected");
+        let now = ctx.runtime().clock().now();
+        match wait {
+            Wait::No => false,
+            Wait::Bounded => now < *child.bounded_since.get_or_insert(now) + BOUNDED_WAIT,
+            Wait::Unbounded => {
+                child.bounded_since = None;
+                true
+            }
         }
+    }
+
+    fn start_later(&mut self, key: Key, cause: StartError, ctx: &Context) {
+        let child = self.children.find_mut(key).expect("the key is that of a child");
+        if child.awaits.as_ref() != Some(&cause) {
+            let limit_s = child.bounded_since.map(|_| BOUNDED_WAIT.as_secs());
+            tracing::warn!(supervisor = %ctx.pid(), child = %child.spec.id, %cause, limit_s, "the child waits to start");
+            child.awaits = Some(cause);
+        }
+
         let timer = ctx.runtime().cast_when_room::<Self>(AWAY_PAUSE, ctx.cell().clone(), RetryStart(key));
         if let Some(before) = child.retry.replace(timer) {
             ctx.runtime().cancel_timer(before);
@@ -244,15 +268,14 @@ impl Supervisor {
         if started.is_err() {
             self.children.remove(key);
         }
-        started.map_err(ChildError::Start)
+        started.map_err(|failure| ChildError::Start(failure.error))
     }
 
-    async fn start(&mut self, key: Key, ctx: &Context) -> Result<Pid, StartError> {
-        let child = self.children.find(key).expect("the key is that of a child");
-        let start = child.spec.start.clone();
+    async fn start(&mut self, key: Key, ctx: &Context) -> Result<Pid, StartFailure> {
+        let child = self.children.find_mut(key).expect("the key is that of a child");
         // A panic must not end the other children.
-        let started = foreign::catch_async(async { start(ctx).await }).await;
-        let pid = started.unwrap_or_else(|panic| Err(StartError::Init(ExitReason::Panic(panic))))?;
+        let started = foreign::catch_async(child.spec.starter.start(ctx)).await;
+        let pid = started.unwrap_or_else(|panic| Err(StartError::Init(ExitReason::Panic(panic)).into()))?;
         self.children.set(key, ChildState::Running(pid));
         Ok(pid)
     }
@@ -260,7 +283,9 @@ impl Supervisor {
     async fn restart(&mut self, id: &str, ctx: &Context) -> Result<Pid, ChildError> {
         let key = self.children.by_id(id).ok_or(ChildError::NotFound)?;
         match self.present(key) {
-            ChildError::AlreadyPresent => self.start(key, ctx).await.map_err(ChildError::Start),
+            ChildError::AlreadyPresent => {
+                self.start(key, ctx).await.map_err(|failure| ChildError::Start(failure.error))
+            }
             runs => Err(runs),
         }
     }
@@ -363,7 +388,9 @@ impl ChildInfo {
     }
 }
 
-/// Time between two attempts to start a child while no node that could run it is connected.
+/// How long [`Wait::Bounded`] lasts: several times what a node needs to become ready, or a stopped child to end.
+pub(crate) const BOUNDED_WAIT: Duration = Duration::from_secs(30);
+/// Time between two attempts to start a child that waits for a node or a name.
 const AWAY_PAUSE: Duration = Duration::from_millis(500);
 /// A failed start restarts transient children too: any reason that is not orderly will do.
 const FAILED: ExitReason = ExitReason::NoProc;

@@ -1,16 +1,17 @@
 //! What a supervisor supervises, and how.
 
+use std::any::TypeId;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 use serde::{Deserialize, Serialize};
 
 use super::run::Supervisor;
+use super::starter::{FnStarter, GlobalStarter, Starter, Starting};
 use crate::actor::{Context, IntoExitReason, ProcessHandle, SpawnOptions};
 use crate::server::{Server, ServerOptions, StartError};
 
@@ -67,8 +68,6 @@ pub enum ChildKind {
     Supervisor,
 }
 
-type Starting<'a> = Pin<Box<dyn Future<Output = Result<Pid, StartError>> + Send + 'a>>;
-
 /// Spawns the process of a child, which runs none of the child's code until the future returns `true`.
 pub(crate) type DeferredStart =
     Arc<dyn Fn(&Context, Pin<Box<dyn Future<Output = bool> + Send>>) -> ProcessHandle + Send + Sync>;
@@ -80,7 +79,7 @@ pub struct ChildSpec {
     pub(crate) restart: Restart,
     pub(super) shutdown: Shutdown,
     pub(super) kind: ChildKind,
-    pub(super) start: Arc<dyn for<'a> Fn(&'a Context) -> Starting<'a> + Send + Sync>,
+    pub(super) starter: Box<dyn Starter>,
     /// `None` if the program spawns the process itself.
     pub(crate) deferred: Option<DeferredStart>,
 }
@@ -122,11 +121,7 @@ impl ChildSpec {
         args: impl Fn() -> S::Args + Send + Sync + 'static,
     ) -> Self {
         let args = Arc::new(args);
-        let later = (options.clone(), args.clone());
-        let deferred: DeferredStart = Arc::new(move |ctx, may_run| {
-            let (options, args) = later.clone();
-            ctx.runtime().start_later::<S>(options, async move { may_run.await.then(|| args()) })
-        });
+        let deferred = deferred_server::<S>(options.clone(), None, args.clone());
         let child = Self::from_fn(id, move |ctx| {
             let (options, args) = (options.clone(), args());
             Box::pin(async move {
@@ -137,26 +132,65 @@ impl ChildSpec {
         Self { deferred: Some(deferred), ..child }
     }
 
+    /// A server that is [started under a global name](crate::Runtime::start_global), which is also the child's id. `args` is
+    /// called for each start.
+    ///
+    /// While another process has the name, the supervisor goes on without the child, and tries again twice a second. Neither
+    /// that nor the loss of the name counts as a restart. So if several nodes supervise this child, one of them runs it, and
+    /// another takes over when that node is lost.
+    ///
+    /// ```
+    /// use regatta::prelude::*;
+    ///
+    /// fn spec<Lobby: Server<Args = ()>>() -> SupervisorSpec {
+    ///     let lobby = ChildSpec::global_server::<Lobby>("lobby", ServerOptions::default(), || ());
+    ///     SupervisorSpec::new(Strategy::OneForOne).child(lobby)
+    /// }
+    /// ```
+    pub fn global_server<S: Server>(
+        name: impl Into<String>,
+        options: ServerOptions,
+        args: impl Fn() -> S::Args + Send + Sync + 'static,
+    ) -> Self {
+        let name = name.into();
+        let global = Some(name.clone());
+        let args = Arc::new(args);
+        let deferred = deferred_server::<S>(options.clone(), global.clone(), args.clone());
+
+        let launch =
+            Arc::new(move |ctx: &Context| ctx.launch_linked::<S>(options.clone(), global.clone(), args()));
+        let starter = GlobalStarter { name: name.clone(), launch, holder: None };
+        let child = Self { deferred: Some(deferred), ..Self::with_starter(name, Box::new(starter)) };
+        if TypeId::of::<S>() == TypeId::of::<Supervisor>() { child.into_supervisor() } else { child }
+    }
+
     /// A supervisor below this one.
     pub fn supervisor(id: impl Into<String>, spec: SupervisorSpec) -> Self {
         let id = id.into();
         let options = ServerOptions { label: Some(id.clone()), ..ServerOptions::default() };
-        let child = Self::server::<Supervisor>(id, options, move || spec.clone());
-        Self { kind: ChildKind::Supervisor, shutdown: Shutdown::Infinity, ..child }
+        Self::server::<Supervisor>(id, options, move || spec.clone()).into_supervisor()
+    }
+
+    fn into_supervisor(self) -> Self {
+        Self { kind: ChildKind::Supervisor, shutdown: Shutdown::Infinity, ..self }
     }
 
     /// Any process, on this or another node. `start` must link it to the supervisor, whose context it is
     /// given, before it returns the pid.
     pub fn from_fn(
         id: impl Into<String>,
-        start: impl for<'a> Fn(&'a Context) -> Starting<'a> + Send + Sync + 'static,
+        start: impl for<'a> Fn(&'a Context) -> Starting<'a, StartError> + Send + Sync + 'static,
     ) -> Self {
+        Self::with_starter(id.into(), Box::new(FnStarter(Arc::new(start))))
+    }
+
+    pub(crate) fn with_starter(id: String, starter: Box<dyn Starter>) -> Self {
         Self {
-            id: id.into(),
+            id,
             restart: Restart::default(),
             shutdown: Shutdown::Timeout(SHUTDOWN_TIMEOUT),
             kind: ChildKind::default(),
-            start: Arc::new(start),
+            starter,
             deferred: None,
         }
     }
@@ -226,7 +260,8 @@ impl SupervisorSpec {
     /// Allows `restarts_max` restarts `within` a time. One more makes the supervisor stop all children and
     /// end with `Shutdown`.
     ///
-    /// A failed restart is retried, and each attempt counts. A panic while a child starts is a failed start.
+    /// A failed restart is retried, and each attempt counts. A panic while a child starts is a failed start. A restart
+    /// does not count if the child has lost [its node](crate::ClusterNode::remote_child) or [its name](ChildSpec::global_server).
     #[must_use]
     pub fn intensity(self, restarts_max: u32, within: Duration) -> Self {
         Self { restarts_max: Some(restarts_max), within: Some(within), ..self }
@@ -238,6 +273,18 @@ impl SupervisorSpec {
         self.children.push(child);
         self
     }
+}
+
+fn deferred_server<S: Server>(
+    options: ServerOptions,
+    global: Option<String>,
+    args: Arc<dyn Fn() -> S::Args + Send + Sync>,
+) -> DeferredStart {
+    Arc::new(move |ctx, may_run| {
+        let args = args.clone();
+        let args = async move { may_run.await.then(|| args()) };
+        ctx.runtime().start_later::<S>(options.clone(), global.clone(), args)
+    })
 }
 
 /// The default time that a child has to end, as in OTP.

@@ -11,6 +11,7 @@ use regatta::{
 };
 use tokio::sync::{mpsc, oneshot};
 
+use super::log::logged;
 use super::world::{Apart, bind, connect, pair, park, run, shared};
 
 /// A child whose factory is registered on other nodes.
@@ -76,8 +77,6 @@ fn a_remote_server_that_traps_exits_terminates_with_its_supervisor() {
             let supervisor = rt.start::<Supervisor>(spec).await.expect("the child starts on b");
             let pid = child(&supervisor, rt, None).await;
             let process = b.runtime().process(pid).expect("it lives on b");
-            // The reply shows that `init` has run.
-            b.runtime().call(&ServerRef::<Trapping>::from_pid(pid), ()).await.expect("it replies");
 
             match reason {
                 ExitReason::Shutdown => assert!(rt.stop(&supervisor, ExitReason::Shutdown).await.is_ok()),
@@ -95,10 +94,9 @@ fn a_supervisor_learns_that_the_init_of_a_remote_server_has_failed() {
     run(async {
         let (a, b) = pair().await;
         offer_trapping(&b, None);
-        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1, Duration::from_secs(600));
-        let spec = spec.child(remote(&a, &["b"]));
-        let supervisor = a.runtime().spawn_server::<Supervisor>(ServerOptions::default(), spec);
-        assert_eq!(supervisor.join().await, ExitReason::Shutdown, "it has used up its restarts");
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &["b"]));
+        let error = a.runtime().start::<Supervisor>(spec).await.expect_err("the first start fails");
+        assert!(error.to_string().contains("no sender"), "{error}");
     });
 }
 
@@ -156,8 +154,8 @@ fn a_child_whose_node_is_lost_moves_to_the_next_node() {
             connect(&a, other).await;
         }
         let rt = a.runtime();
-        // One restart per lost node. The wait below uses none.
-        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(2, Duration::from_secs(600));
+        // Neither a lost node nor the wait below counts as a restart.
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(0, Duration::from_secs(600));
         let spec = spec.child(remote(&a, &["b", "c"]));
         let supervisor = rt.start::<Supervisor>(spec).await.expect("the child starts on b");
         let first = child(&supervisor, rt, None).await;
@@ -185,8 +183,7 @@ fn a_child_returns_with_its_only_node_however_often_its_start_has_failed() {
         taught(&b.node);
         connect(&a, &b.node).await;
         let rt = a.runtime();
-        // The loss of the node is the only restart.
-        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1, Duration::from_secs(600));
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(0, Duration::from_secs(600));
         let supervisor =
             rt.start::<Supervisor>(spec.child(remote(&a, &["b"]))).await.expect("it starts on b");
         let first = child(&supervisor, rt, None).await;
@@ -206,8 +203,10 @@ fn a_child_returns_with_its_only_node_however_often_its_start_has_failed() {
 fn if_no_node_starts_a_child_the_error_names_each_nodes_reason() {
     run(async {
         let (a, _b) = pair().await;
-        let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &["b"]));
-        let error = a.runtime().start::<Supervisor>(spec).await.expect_err("b was not taught it");
+        let supervisor = a.runtime().start::<Supervisor>(SupervisorSpec::default()).await.expect("it starts");
+        let error =
+            supervisor.start_child(a.runtime(), remote(&a, &["b"])).await.expect_err("b was not taught it");
+        assert!(!error.may_have_happened());
         assert!(error.to_string().contains("b: the node refused: no such factory"), "{error}");
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &[]));
         let error = a.runtime().start::<Supervisor>(spec).await.expect_err("there is nobody to ask");
@@ -235,5 +234,37 @@ fn a_supervisor_can_be_controlled_from_another_node_except_for_adding_children()
         assert_eq!(far.count_children(rt).await.expect("it lives").active, 1);
         let code = far.start_child(rt, child.restart(Restart::Temporary)).await;
         assert!(matches!(code, Err(SupervisorError::Call(CallError::Encode(_)))), "{code:?}");
+    });
+}
+
+#[test]
+fn a_supervisor_logs_what_its_child_waits_for() {
+    logged(async |log| {
+        let (a, _b) = pair().await;
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &["b"]));
+        a.runtime().start::<Supervisor>(spec).await.expect("it goes on without the child");
+        log.has(&[
+            "the child waits to start",
+            "child=remote",
+            "b: the node refused: no such factory",
+            "limit_s=30",
+        ])
+        .await;
+    });
+}
+
+#[test]
+fn a_server_that_drops_the_notice_of_a_lost_name_is_logged() {
+    logged(async |log| {
+        let identity = shared();
+        let nodes = ["a", "b"].map(|name| bind(name, &identity));
+        let (sender, _reasons) = mpsc::unbounded_channel();
+        for node in &nodes {
+            let server =
+                node.runtime().spawn_server::<Trapping>(ServerOptions::default(), Some(sender.clone()));
+            assert!(node.register_global("lobby", server.pid()));
+        }
+        connect(&nodes[0], &nodes[1]).await;
+        log.has(&["a server runs on without its global name", "name=lobby"]).await;
     });
 }

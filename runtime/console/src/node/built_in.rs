@@ -73,10 +73,6 @@ impl Server for BuiltIn {
         if spec.behaviour.needs_target() && spec.to.is_none() {
             return Err(ExitReason::custom("this behaviour needs a global name as the argument of `spawn`"));
         }
-        // After a restart, the node may not have withdrawn the name yet.
-        if let Some(name) = spec.global.as_ref().filter(|name| ctx.runtime().whereis(*name).is_none()) {
-            node.unregister_global(name.as_str());
-        }
         if let Some(group) = &spec.group {
             ctx.join_group(group).map_err(|error| ExitReason::custom(error.to_string()))?;
         }

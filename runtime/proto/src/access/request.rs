@@ -112,7 +112,9 @@ impl Request {
         match frame {
             FrameBody::Signal { signal, .. } | FrameBody::Marked { signal, .. } => Self::of_signal(signal),
             FrameBody::Bulk { bulk_kind, .. } => Self::of_signal(&bulk_kind.with(bytes::Bytes::new())),
-            FrameBody::Spawn(_) => Self::Spawn,
+            FrameBody::Spawn(_) | FrameBody::ChildSpawn { .. } => Self::Spawn,
+            // It only explains the exit that follows it.
+            FrameBody::Leaving => Self::LinkExit,
             FrameBody::SpawnReply { .. } => Self::SpawnReply,
             FrameBody::AckRequest { .. } => Self::AckRequest,
             FrameBody::Ack { .. } => Self::Ack,
@@ -126,7 +128,7 @@ impl Request {
             ControlBody::Hello(_) | ControlBody::Welcome(_) | ControlBody::Confirm(_) => Self::Hello,
             ControlBody::Names(_) => Self::Names,
             ControlBody::Members(_) => Self::Members,
-            ControlBody::NamesRequest(_) => Self::NamesRequest,
+            ControlBody::NamesRequest(_) | ControlBody::NamesExchange(_) => Self::NamesRequest,
             ControlBody::Connections(_) => Self::Connections,
             ControlBody::Yielded(_) => Self::Yielded,
             ControlBody::Ballots(_) => Self::Ballots,

@@ -15,7 +15,7 @@ use super::fallback;
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::datagram;
 use crate::wire::features::Feature;
 use crate::wire::frame::{self, BulkKind};
@@ -441,7 +441,8 @@ impl Outgoing {
     /// # Errors
     /// [`TooLarge`] if the arguments are larger than the peer accepts in one frame.
     pub fn spawn(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
-        self.queue_spawn(from, request, false)
+        self.track_spawn(from, request)?;
+        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, false)))
     }
 
     /// [`spawn`](Self::spawn) that asks the peer to make `from` the parent of the child. A peer of a release that does
@@ -450,15 +451,37 @@ impl Outgoing {
     /// # Errors
     /// As [`spawn`](Self::spawn).
     pub fn spawn_supervised(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
-        self.queue_spawn(from, request, true)
+        self.track_spawn(from, request)?;
+        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, true)))
     }
 
-    fn queue_spawn(
+    /// [`spawn_supervised`](Self::spawn_supervised) on the node that runs `at`, which must have [`Feature::ChildStarts`].
+    /// The loss of the connection ends the call [`ChildStart::report`].
+    ///
+    /// # Errors
+    /// As [`spawn`](Self::spawn).
+    pub fn spawn_child(
         &mut self,
         from: u64,
+        at: Incarnation,
         request: &SpawnRequest,
-        is_supervised: bool,
+        start: &ChildStart,
     ) -> Result<usize, TooLarge> {
+        self.track_spawn(from, request)?;
+        self.tracks.push(Track::Asking { caller: from, reference: start.report, target: Pid::new(at, 0) });
+        Ok(self.put(from, |lane| frame::put_child_spawn(lane, from, request, start)))
+    }
+
+    /// Queues the notice that this node is leaving, ahead of the next signal of `from`. Returns the number of queued bytes,
+    /// which is 0 if the peer lacks [`Feature::ChildStarts`].
+    pub fn leaving(&mut self, from: u64) -> usize {
+        if !self.peer_has(Feature::ChildStarts) {
+            return 0;
+        }
+        self.put(from, |lane| frame::put_leaving(lane, from))
+    }
+
+    fn track_spawn(&mut self, from: u64, request: &SpawnRequest) -> Result<(), TooLarge> {
         let max = self.message_bytes_max.min(BULK_BYTES_MIN);
         if request.args.len() > max {
             return Err(TooLarge { len: request.args.len(), max });
@@ -466,7 +489,7 @@ impl Outgoing {
         let deadline_ms = u64::try_from(request.deadline.as_millis()).unwrap_or(u64::MAX);
         let (call, link, monitor) = (request.call, request.link, request.monitor);
         self.tracks.push(Track::Call { call, from, deadline_ms, link, monitor });
-        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, is_supervised)))
+        Ok(())
     }
 
     /// Queues the reply to a remote spawn, as the first frame of `child` (0 if none was started), and notes

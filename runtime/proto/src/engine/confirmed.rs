@@ -11,7 +11,7 @@ use crate::cluster::names::Names;
 use crate::cluster::peers::{ConnectionIndex, PeerTable};
 use crate::constants::drawn;
 use crate::host::{Event, Host};
-use crate::id::{Name, NodeName};
+use crate::id::{Name, NodeName, Pid};
 use crate::limits::NEVER;
 use crate::registry::{ClaimError, ConfirmError, ConflictPolicy, Owner, Quorum};
 use crate::wire::control::{Ballots, ControlBody, Verdict, Vote, Votes};
@@ -88,6 +88,23 @@ impl Engine {
         self.begin_attempt(now, request, true, host);
     }
 
+    /// Whether the local process `serial` has a name confirmed, or waits for that.
+    #[must_use]
+    pub fn is_confirming(&self, name: &str, serial: u64) -> bool {
+        self.claimant.claiming_process(name) == Some(serial)
+    }
+
+    /// Undoes a [`confirm`](Self::confirm) of the local process `serial`. If the name is not confirmed yet, an ordinary
+    /// registration of it stays.
+    pub fn cancel_confirm(&mut self, now: Instant, name: &str, serial: u64, host: &mut impl Host) {
+        if self.names.owner(name).is_some_and(|owner| owner.token.is_some()) {
+            self.unregister(now, name, serial, host);
+        } else {
+            let actions = self.claimant.release(name, serial);
+            self.apply_actions(now, actions, host);
+        }
+    }
+
     fn begin_attempt(
         &mut self,
         now: Instant,
@@ -96,9 +113,13 @@ impl Engine {
         host: &mut impl Host,
     ) {
         let ConfirmRequest { call, name, serial, quorum, policy, deadline } = request;
+        // A process may have its ordinary registration confirmed.
+        let is_another = |owner: &Owner| owner.pid != Pid::new(self.me.incarnation, serial);
         let refused = if self.shut_down {
             Some(ConfirmError::Shutdown)
-        } else if let Some(owner) = certain_owner(&self.names, &self.peers, &self.me.name, &name) {
+        } else if let Some(owner) =
+            certain_owner(&self.names, &self.peers, &self.me.name, &name).filter(is_another)
+        {
             Some(ConfirmError::Taken(owner))
         } else if let Some(owner) = self.claimed_here(name.as_str()) {
             Some(ConfirmError::Taken(owner))

@@ -10,6 +10,7 @@ use quinn_proto::{Connection, ConnectionError, StreamId};
 use rustc_hash::FxHashMap;
 
 use super::access::PeerAccess;
+use super::names_exchange::NamesExchanges;
 use super::path::PathChange;
 use super::relay::Carrier;
 use super::tcp::TcpState;
@@ -159,6 +160,9 @@ pub(crate) struct PeerConnection {
     pub(crate) has_sent_names: bool,
     /// A full transfer of the local names is in progress, and continues after this key.
     pub(crate) paging: Option<Option<Key>>,
+    pub(super) names_exchanges: NamesExchanges,
+    /// The peer has said that it is leaving.
+    pub(crate) is_peer_leaving: bool,
     /// The number of lanes that local senders are spread over.
     pub(crate) lane_count: LaneCount,
     /// Senders that requested an acknowledgement for their next message, with the call's number.
@@ -233,6 +237,8 @@ impl PeerConnection {
             is_introduced: false,
             has_sent_names: false,
             paging: None,
+            names_exchanges: NamesExchanges::default(),
+            is_peer_leaving: false,
             lane_count: LaneCount::new(limits.near_rtt),
             pending_acks: FxHashMap::default(),
             arrived: None,

@@ -282,7 +282,7 @@ impl Engine {
             end = self.resume_contest(now, &mut connection, host).err();
         }
         if end.is_none() && connection.phase == Phase::Live && connection.paging.is_some() {
-            end = self.send_name_pages(&mut connection).err().map(Stop::from);
+            end = self.send_name_pages(now, &mut connection).err().map(Stop::from);
         }
         if end.is_none() && connection.phase != Phase::Ended {
             queries::write(&mut connection);

@@ -25,6 +25,11 @@ impl Engine {
         self.features = self.features.with(Feature::TraceContexts);
     }
 
+    /// Announces [`Feature::ChildStarts`] in later hellos. The host must then implement [`Host::child_spawn_requested`].
+    pub fn announce_child_starts(&mut self) {
+        self.features = self.features.with(Feature::ChildStarts);
+    }
+
     /// Announces the version of the application in later hellos: its first 64 bytes, without control characters.
     pub fn announce_version(&mut self, version: &str) {
         self.application_version = application_version(version);

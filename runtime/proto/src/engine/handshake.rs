@@ -161,6 +161,10 @@ impl Engine {
                 }
                 Ok(())
             }
+            (_, Phase::Live, ControlBody::NamesExchange(exchange)) => {
+                self.handle_names_exchange(now, connection, exchange, host);
+                Ok(())
+            }
             (_, Phase::Live, ControlBody::Members(members)) => {
                 self.handle_members(now, connection, &members, host)
             }

@@ -31,6 +31,7 @@ mod heartbeats;
 mod members;
 mod memory;
 mod names;
+mod names_exchange;
 mod path;
 mod queries;
 mod race;

@@ -23,6 +23,18 @@ impl Engine {
         self.names.owner(name)
     }
 
+    /// The serial of the local process that claims a global name, or waits for its confirmation.
+    #[must_use]
+    pub fn local_claimant(&self, name: &str) -> Option<u64> {
+        self.names.local_holder(name).or_else(|| self.claimant.claiming_process(name))
+    }
+
+    /// Whether a process of another node claims any global name, as this node sees it.
+    #[must_use]
+    pub fn lists_names_of(&self, pid: Pid) -> bool {
+        self.names.has_claims_of(pid)
+    }
+
     /// Claims a global name for a local process. Peers learn of it after the next [`process`](Self::process)
     /// that is due.
     ///
@@ -46,6 +58,13 @@ impl Engine {
         host.event(Event::NameOwner { name, owner: Some(owner) });
         self.names_changed(now);
         Ok(())
+    }
+
+    /// Changes the conflict policy of this node's claim to a name, unless that claim is confirmed. The claim keeps its age.
+    pub fn set_conflict_policy(&mut self, now: Instant, name: &Name, policy: ConflictPolicy) {
+        if self.names.set_policy(name, policy) {
+            self.names_changed(now);
+        }
     }
 
     /// The local process that a majority is being asked to confirm for this name.
@@ -114,9 +133,13 @@ impl Engine {
         self.names_due = None;
         let peers = u32::try_from(self.peers.live_connections().count()).unwrap_or(u32::MAX);
         self.names_again = Some(now + NAMES_PAUSE_MAX.min(NAMES_PAUSE_EACH.saturating_mul(peers)));
-        if !self.names.has_updates() {
-            return;
+        if self.names.has_updates() {
+            self.send_updates(now, host);
         }
+        self.send_names_exchanges(now, host);
+    }
+
+    fn send_updates(&mut self, now: Instant, host: &mut impl Host) {
         for (winner, claim) in std::mem::take(&mut self.yielded) {
             let Some(index) = self.peers.live(winner.as_str()) else { continue };
             let Some(Some(connection)) = self.connections.get_mut(index as usize) else { continue };
@@ -172,7 +195,11 @@ impl Engine {
     }
 
     /// Continues a full transfer, as far as the control stream has room.
-    pub(super) fn send_name_pages(&mut self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
+    pub(super) fn send_name_pages(
+        &mut self,
+        now: Instant,
+        connection: &mut PeerConnection,
+    ) -> Result<(), CloseReason> {
         while let Some(after) = connection
             .paging
             .take_if(|_| connection.sender.control_waiting_bytes() < drawn("queued pages", PAGES_BYTES))
@@ -180,6 +207,9 @@ impl Engine {
             let (page, next) = self.names.page(after.as_ref());
             connection.send_control(control::ControlBody::Names(page))?;
             connection.paging = next.map(Some);
+        }
+        if connection.paging.is_none() && connection.names_exchanges.is_due {
+            self.names_changed(now);
         }
         Ok(())
     }

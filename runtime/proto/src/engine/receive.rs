@@ -9,8 +9,9 @@ use rustc_hash::FxHashMap;
 use super::access::Authorizer;
 use super::connection::{PeerConnection, Stop};
 use super::state::Engine;
-use crate::access::{DenialReason, Rate, Request};
+use crate::access::{DenialReason, Principal, Rate, Request};
 use crate::cluster::calls::PendingCalls;
+use crate::cluster::names::Names;
 use crate::cluster::watch::{PendingSpawns, SpawnWatch, Watches};
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::receiver::{Ready, ReceiveError, Stream};
@@ -21,7 +22,7 @@ use crate::limits::{
 };
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
-use crate::spawn::SpawnRefusal;
+use crate::spawn::{SpawnRefusal, SpawnRequest};
 use crate::wire::frame::{self, Frame, FrameBody, TypedHead};
 use crate::wire::mark::Mark;
 
@@ -71,6 +72,8 @@ impl Engine {
             authorizer: Authorizer { now, node: &mut self.access, peer: &mut connection.access },
             connection: connection.id,
             watches: &mut connection.watches,
+            is_peer_leaving: &mut connection.is_peer_leaving,
+            names: &mut self.names,
             calls: &mut self.calls,
             pending_spawns: &mut self.pending_spawns,
             pending_acks: &mut connection.pending_acks,
@@ -178,6 +181,8 @@ struct Inbox<'a, H> {
     authorizer: Authorizer<'a>,
     connection: PeerConnectionId,
     watches: &'a mut Watches,
+    is_peer_leaving: &'a mut bool,
+    names: &'a mut Names,
     calls: &'a mut PendingCalls,
     pending_spawns: &'a mut PendingSpawns,
     pending_acks: &'a mut FxHashMap<u64, u64>,
@@ -217,32 +222,34 @@ impl<H: Host> Inbox<'_, H> {
     fn frame(&mut self, frame: &Bytes, body: Option<Bytes>) -> Result<(), ReceiveError> {
         let Frame { from, body: content } = frame::read(frame)?;
         let from = Pid::new(self.peer.incarnation, from);
+        let connection = self.connection;
         match content {
-            FrameBody::Signal { to, signal } => self.signal(from, to, signal, None),
+            FrameBody::Signal { to, signal } => {
+                if let Signal::Down { reason, .. } | Signal::LinkExit(reason) = &signal {
+                    self.note_end(from, reason);
+                }
+                self.signal(from, to, signal, None);
+            }
             FrameBody::Marked { to, signal, mark } => self.signal(from, to, signal, Some(mark)),
             FrameBody::Bulk { to, bulk_kind, .. } => {
                 let body: Bytes = body.expect("a stub is ready with its body");
                 self.signal(from, to, bulk_kind.with(body), bulk_kind.encoding().map(Mark::Encoding));
             }
-            FrameBody::Spawn(request) => {
-                let checked = self.authorizer.check_spawn(&request, self.host);
-                let admitted =
-                    checked.map(|()| self.authorizer.peer.principal.clone()).map_err(SpawnRefusal::from);
-                let connection = self.connection;
-                match admitted {
-                    Ok(spawner) if frame::is_supervised(frame) => {
-                        self.host.supervised_spawn_requested(connection, from, request, spawner);
-                    }
-                    admitted => {
-                        self.host.event(Event::SpawnRequested {
-                            connection,
-                            caller: from,
-                            request,
-                            admitted,
-                        });
-                    }
+            FrameBody::Spawn(request) => match self.admit_spawn(&request) {
+                Ok(spawner) if frame::is_supervised(frame) => {
+                    self.host.supervised_spawn_requested(connection, from, request, spawner);
                 }
-            }
+                admitted => {
+                    self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
+                }
+            },
+            FrameBody::ChildSpawn { request, start } => match self.admit_spawn(&request) {
+                Ok(spawner) => self.host.child_spawn_requested(connection, from, request, spawner, start),
+                admitted => {
+                    self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
+                }
+            },
+            FrameBody::Leaving => *self.is_peer_leaving = true,
             FrameBody::SpawnReply { call, result } => self.spawned(call, result.map(|()| from)),
             FrameBody::AckRequest { call } => self.ack_requested(from.serial(), call)?,
             FrameBody::Ack { call, delivery } => {
@@ -303,6 +310,22 @@ impl<H: Host> Inbox<'_, H> {
             return self.host.deliver_marked(from, to, signal, mark);
         }
         self.host.deliver(from, to, signal);
+    }
+
+    /// Frees the names of a process before any local process learns of its end. Their withdrawal takes another stream.
+    fn note_end(&mut self, pid: Pid, reason: &ExitReason) {
+        // A process that lives on causes these too.
+        if matches!(reason, ExitReason::NoConnection | ExitReason::Denied) || planted!(DownBeforeWithdrawal) {
+            return;
+        }
+        for (name, owner) in self.names.remote_process_ended(self.peer, pid.serial()) {
+            self.host.event(Event::NameOwner { name, owner });
+        }
+    }
+
+    fn admit_spawn(&mut self, request: &SpawnRequest) -> Result<Principal, SpawnRefusal> {
+        self.authorizer.check_spawn(request, self.host)?;
+        Ok(self.authorizer.peer.principal.clone())
     }
 
     /// Answers a denied signal whose sender would otherwise wait. The answer does not show whether the process exists.

@@ -11,7 +11,7 @@ use quinn_proto::{Endpoint, ServerConfig, Transmit};
 use super::access::Access;
 use super::admission::Admission;
 use super::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
-use super::connection::{PeerConnection, Side};
+use super::connection::{PeerConnection, Phase, Side};
 use super::race::Race;
 use super::relay::Relay;
 use crate::cluster::calls::PendingCalls;
@@ -25,6 +25,7 @@ use crate::cluster::peers::{ConnectionIndex, PeerTable};
 use crate::cluster::topology::Topology;
 use crate::cluster::watch::PendingSpawns;
 use crate::connection::buffers::BodyBuffers;
+use crate::host::PeerConnectionId;
 use crate::id::{ClusterName, NodeId, NodeName};
 use crate::limits::{Limits, TCP_DATAGRAM_BYTES_MAX};
 use crate::route::{PathKind, Route, StreamCommand, TcpMode};
@@ -172,7 +173,10 @@ impl Engine {
             expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,
-            features: Features::ALL.without(Feature::Encodings).without(Feature::TraceContexts),
+            features: Features::ALL
+                .without(Feature::Encodings)
+                .without(Feature::TraceContexts)
+                .without(Feature::ChildStarts),
             application_version: String::new(),
             cluster,
             limits,
@@ -248,6 +252,13 @@ impl Engine {
                 lanes: connection.lane_count.lanes(),
             })
         })
+    }
+
+    /// Whether a connection has ended, or its peer has said that it is leaving.
+    #[must_use]
+    pub fn is_lost_or_leaving(&self, id: PeerConnectionId) -> bool {
+        let connection = self.connections.get(id.index as usize).and_then(Option::as_deref);
+        connection.is_none_or(|it| it.id != id || it.phase != Phase::Live || it.is_peer_leaving)
     }
 
     /// What carries the live connection to a peer.

@@ -175,6 +175,18 @@ pub struct NamesVersion {
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct NamesRequest {}
 
+/// Follows all changes to the sender's names so far. After a question and its answer, each side knows the names that the
+/// other side had when it sent its message.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct NamesExchange {
+    /// How many questions the sender has asked on this connection.
+    #[prost(uint64, tag = "1")]
+    pub asked: u64,
+    /// How many of the receiver's questions the sender has answered.
+    #[prost(uint64, tag = "2")]
+    pub answered: u64,
+}
+
 /// The sender withdrew this claim because the receiver has a better one.
 #[derive(Clone, PartialEq, Message)]
 pub struct Yielded {
@@ -366,7 +378,7 @@ pub struct Connections {
 #[derive(Clone, PartialEq, Message)]
 pub struct Control {
     /// The content; `None` if its kind is unknown.
-    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub body: Option<ControlBody>,
     /// Whether a peer that does not know this kind must close the connection.
     #[prost(bool, tag = "15")]
@@ -409,6 +421,9 @@ pub enum ControlBody {
     /// The sender's new certificate.
     #[prost(message, tag = "11")]
     Renewal(Renewal),
+    /// A question or an answer in an exchange of names.
+    #[prost(message, tag = "12")]
+    NamesExchange(NamesExchange),
 }
 
 /// Appends a message with its length in front.
@@ -506,6 +521,15 @@ mod tests {
         assert_eq!(
             bytes(ControlBody::Votes(Votes { votes: vec![vote], voters: 3 })),
             "2e000000522c0a280a01781102000000000000001804200229060000000000000032026e3139070000000000000040081003"
+        );
+    }
+
+    #[test]
+    fn the_bytes_of_an_exchange_of_names_are_stable() {
+        let body = ControlBody::NamesExchange(NamesExchange { asked: 3, answered: 2 });
+        assert_eq!(
+            Control { body: Some(body), required: false }.encode_to_vec(),
+            [0x62, 4, 0x08, 3, 0x10, 2]
         );
     }
 

@@ -27,10 +27,15 @@ pub enum Feature {
     Relay = 5,
     /// The peer reads a [trace context](super::trace_context) behind a request. Without it, the request is sent alone.
     TraceContexts = 6,
+    /// The peer answers a [`NamesExchange`](super::control::NamesExchange). Without it, nothing waits until the peer knows a name.
+    NamesExchanges = 7,
+    /// The peer reads a [`ChildStart`](crate::spawn::ChildStart), and the notice that a node is leaving. Without it, a supervised
+    /// child counts as started once it is spawned.
+    ChildStarts = 8,
 }
 
 impl Feature {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 9] = [
         Self::Queries,
         Self::Denials,
         Self::BoundSpawns,
@@ -38,6 +43,8 @@ impl Feature {
         Self::Encodings,
         Self::Relay,
         Self::TraceContexts,
+        Self::NamesExchanges,
+        Self::ChildStarts,
     ];
 
     const fn bit(self) -> u64 {
@@ -55,6 +62,8 @@ impl fmt::Display for Feature {
             Self::Encodings => "encodings",
             Self::Relay => "relayed connections",
             Self::TraceContexts => "trace contexts",
+            Self::NamesExchanges => "exchanges of names",
+            Self::ChildStarts => "reports on the starts of children",
         })
     }
 }
@@ -139,7 +148,7 @@ mod tests {
         assert_eq!(
             format!("{bits:?}"),
             "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16), (Relay, 32), \
-             (TraceContexts, 64)]"
+             (TraceContexts, 64), (NamesExchanges, 128), (ChildStarts, 256)]"
         );
     }
 }

@@ -2,10 +2,15 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
 use super::world::parked;
-use crate::actor::{ProcessStatus, Runtime, SpawnOptions};
+use crate::actor::{ProcessHandle, ProcessStatus, Runtime, SpawnOptions};
+
+fn pids(processes: &[ProcessHandle]) -> Vec<Pid> {
+    processes.iter().map(ProcessHandle::pid).collect()
+}
 
 async fn turns() {
     for _ in 0..10 {
@@ -42,9 +47,9 @@ async fn a_held_process_can_be_killed_and_linked_to() {
 async fn processes_spawned_in_a_hold_are_held_and_listed_in_order() {
     let rt = Runtime::new();
     let ((first, second), held) = rt.hold_spawned(|rt| (rt.spawn(|_| async {}), rt.spawn(|_| async {})));
-    assert_eq!(held, [first.pid(), second.pid()]);
+    assert_eq!(pids(&held), [first.pid(), second.pid()]);
     turns().await;
-    assert!(held.iter().all(|pid| rt.is_alive(*pid)), "neither has run");
+    assert!(held.iter().all(|process| rt.is_alive(process.pid())), "neither has run");
     rt.release(second.pid());
     assert_eq!(second.join().await, ExitReason::Normal);
     assert!(rt.is_alive(first.pid()));
@@ -60,10 +65,10 @@ async fn a_hold_applies_to_one_runtime_and_nests() {
     let ((stranger, inner, outer), held) = rt.hold_spawned(|rt| {
         let stranger = other.spawn(|_| async {});
         let (inner, caught) = rt.hold_spawned(parked);
-        assert_eq!(caught, [inner.pid()], "the inner hold has what was spawned in it");
+        assert_eq!(pids(&caught), [inner.pid()], "the inner hold has what was spawned in it");
         (stranger, inner, parked(rt))
     });
-    assert_eq!(held, [outer.pid()], "the outer hold is back after it");
+    assert_eq!(pids(&held), [outer.pid()], "the outer hold is back after it");
     assert!(rt.release(inner.pid()) && rt.release(outer.pid()));
     assert_eq!(stranger.join().await, ExitReason::Normal, "another runtime's process runs");
 }

@@ -20,6 +20,7 @@ use crate::cluster::access::{Audited, Operation, Right, Verb};
 use crate::cluster::core::Core;
 use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::spawn::Made;
 use crate::cluster::state::attach::Asker;
 
 /// How long an answer waits for a process: less than its client waits by default.
@@ -150,13 +151,15 @@ impl Core {
             let known: Vec<String> = self.factories.names().iter().map(ToString::to_string).collect();
             format!("there is no factory `{}`; the node has [{}]", request.text, known.join(", "))
         })?;
-        if let Some((name, owner, _)) = self.names.read().entry(&request.target.name) {
+        if let Some(name) = &name
+            && let Some(owner) = self.owner(name.as_str())
+        {
             return Err(format!("the name `{name}` is taken, by a process on {}", owner.node));
         }
         if request.dry_run {
             return Ok(ready(&Operated::default()));
         }
-        let (child, is_new) =
+        let Made { pid: child, is_new, .. } =
             self.call_factory(factory, request.payload).map_err(|error| error.to_string())?;
         let named = name.map_or(Ok(()), |name| self.register_global(name, child, OnConflict::default()));
         if named.is_err() && is_new {

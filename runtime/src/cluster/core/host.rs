@@ -10,7 +10,7 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
-use regatta_proto::spawn::SpawnRequest;
+use regatta_proto::spawn::{ChildStart, SpawnRequest};
 use regatta_proto::wire::mark::Mark;
 
 use super::shared::Core;
@@ -19,7 +19,7 @@ use crate::cluster::access::Audited;
 use crate::cluster::events::NodeEvent;
 use crate::cluster::state::attach::Asker;
 use crate::cluster::state::outbox::Outbox;
-use crate::cluster::state::work::Work;
+use crate::cluster::state::work::{SpawnOrder, Spawner, Work};
 
 /// The host of one call into the engine.
 pub(crate) struct NodeHost<'a> {
@@ -62,6 +62,11 @@ impl<'a> NodeHost<'a> {
         if let Some(log) = &self.core.guard.audit {
             log.record(&self.core.id.name, &**self.core.runtime.clock(), refusal);
         }
+    }
+
+    fn spawn(&mut self, connection: PeerConnectionId, principal: Principal, order: SpawnOrder) {
+        self.core.children.lock().reserve(&principal);
+        self.work.push(Work::Spawn { peer: Spawner { connection, principal }, order });
     }
 
     fn changed(&self) {
@@ -115,8 +120,22 @@ impl Host for NodeHost<'_> {
         request: SpawnRequest,
         spawner: Principal,
     ) {
-        self.core.children.lock().reserve(&spawner);
-        self.work.push(Work::Spawn { connection, spawner, caller, request, is_supervised: true });
+        self.spawn(connection, spawner, SpawnOrder { caller, request, is_supervised: true, start: None });
+    }
+
+    fn child_spawn_requested(
+        &mut self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: SpawnRequest,
+        spawner: Principal,
+        start: ChildStart,
+    ) {
+        self.spawn(
+            connection,
+            spawner,
+            SpawnOrder { caller, request, is_supervised: true, start: Some(start) },
+        );
     }
 
     fn wall_ms(&self) -> u64 {
@@ -235,8 +254,11 @@ impl NodeHost<'_> {
                 self.work.push(Work::NameUnconfirmed { name, serial, token, policy });
             }
             Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) } => {
-                core.children.lock().reserve(&spawner);
-                self.work.push(Work::Spawn { connection, spawner, caller, request, is_supervised: false });
+                self.spawn(
+                    connection,
+                    spawner,
+                    SpawnOrder { caller, request, is_supervised: false, start: None },
+                );
             }
             Event::SpawnRequested { connection, caller, request, admitted: Err(refusal) } => {
                 core.reply_to_spawn(connection, caller, &request, Err(refusal));

@@ -20,14 +20,18 @@ use tokio::time::{Instant, timeout_at};
 use super::body::{Body, Lent, Traced};
 use super::shared::Core;
 use crate::actor::message_kind::{MessageKind, Summary};
-use crate::actor::{AckFuture, DeliveryMode, Remote, SendError};
+use crate::actor::{AckFuture, DeliveryMode, HolderFuture, Remote, SendError};
 
 /// The node as the actor core sees it. The node owns the runtime, so this reference back is weak.
-pub(crate) struct RemoteNodes(pub(crate) Weak<Core>);
+pub(crate) struct RemoteNodes {
+    pub(crate) node: Weak<Core>,
+    /// Does [`Remote::register_server`]. Names lie above this module.
+    pub(crate) register_server: fn(Weak<Core>, Name, Pid) -> HolderFuture,
+}
 
 impl RemoteNodes {
     fn core(&self) -> Result<Arc<Core>, SendError> {
-        self.0.upgrade().ok_or(SendError::NoConnection)
+        self.node.upgrade().ok_or(SendError::NoConnection)
     }
 
     fn request_in(
@@ -77,6 +81,10 @@ impl Remote for RemoteNodes {
         if signal.is_answer() {
             if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
                 signal.shorten();
+            }
+            // A supervisor must not take this exit for a failure of its child.
+            if matches!(signal, Signal::LinkExit(_)) && core.is_stopping() {
+                core.answer(&outbox, |outgoing| Ok(outgoing.leaving(from)))?;
             }
             return core.answer(&outbox, |outgoing| outgoing.signal(from, to, signal));
         }
@@ -226,7 +234,7 @@ impl Remote for RemoteNodes {
             let core = self.core()?;
             let outbox = match core.outbox_to(to.incarnation()) {
                 Err(SendError::Busy) => {
-                    let dialled = Core::dialled(self.0.clone(), to.incarnation());
+                    let dialled = Core::dialled(self.node.clone(), to.incarnation());
                     timeout_at(deadline, dialled).await.map_err(|_| SendError::Busy)?;
                     core.peers.find(to.incarnation())?
                 }
@@ -247,7 +255,7 @@ impl Remote for RemoteNodes {
             let outbox = self.core().and_then(|core| core.outbox_to(to.incarnation()));
             match outbox {
                 Ok(outbox) => outbox.ready(flow, len).await,
-                Err(SendError::Busy) => Core::dialled(self.0.clone(), to.incarnation()).await,
+                Err(SendError::Busy) => Core::dialled(self.node.clone(), to.incarnation()).await,
                 Err(_) => {}
             }
         })
@@ -277,9 +285,26 @@ impl Remote for RemoteNodes {
         to.iter().map(send).collect()
     }
 
-    fn ended(&self, serial: u64) {
+    fn ending(&self, serial: u64) {
+        // So the turn of the loop that sends the exits also withdraws the names, and returns the quota.
         if let Ok(core) = self.core() {
             core.process_ended(serial);
+        }
+    }
+
+    fn ended(&self, _: u64) {}
+
+    fn register_server(&self, name: Name, server: Pid) -> HolderFuture {
+        (self.register_server)(self.node.clone(), name, server)
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.node.upgrade().is_none_or(|core| core.is_leaving())
+    }
+
+    fn runtime_ended(&self) {
+        if let Ok(core) = self.core() {
+            core.factories.clear();
         }
     }
 }

@@ -194,6 +194,11 @@ impl Core {
         self.life.stage() >= Stage::Leaving
     }
 
+    /// Whether the node or its runtime is on its way out, and takes no more children.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_leaving() || self.runtime.is_closing()
+    }
+
     /// Whether the loop has ended: nothing is sent or received any more.
     pub(crate) fn is_over(&self) -> bool {
         self.life.stage() == Stage::Over

@@ -70,6 +70,10 @@ impl Core {
     /// The loop has ended, by a shutdown or with the tokio runtime around it. Ends everything that still
     /// waits.
     pub(super) fn over(&self) {
+        // In this order, they are gone when `ended` returns, and one that holds the node's last handle starts no shutdown.
+        self.life.advance(Stage::Closing);
+        self.factories.clear();
+        self.resolvers.clear();
         self.life.advance(Stage::Over);
         self.peers.clear();
         // Wakes those that wait for a connection.

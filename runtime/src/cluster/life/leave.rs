@@ -15,7 +15,7 @@ use crate::cluster::state::life::Stage;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaveReport {
-    /// Unique processes that were killed at the deadline.
+    /// Unique processes and [global servers](crate::Runtime::start_global) that were killed at the deadline.
     pub unique_killed: usize,
     /// Calls from and to other nodes that had no reply by then. Their callers get an error.
     pub calls_unanswered: usize,
@@ -35,8 +35,9 @@ impl ClusterNode {
     /// Hands the node's work over and leaves the cluster, within `deadline`:
     ///
     /// 1. The node is no longer [ready](Self::ready). It refuses spawns, and its processes leave their groups.
-    /// 2. Its [unique processes](Self::run_unique) end, all at the same time, and other nodes take them over. Until then
-    ///    the node serves calls, for at least half a second, so that peers have seen the first step.
+    /// 2. Its [unique processes](Self::run_unique) and [global servers](crate::Runtime::start_global) end, all at the same
+    ///    time, and other nodes take them over. Until then the node serves calls, for at least half a second, so that peers
+    ///    have seen the first step.
     /// 3. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
     ///    The node waits until no call is in flight and no process has work.
     /// 4. It [shuts down](Self::shutdown). Its other processes continue to run without the cluster.

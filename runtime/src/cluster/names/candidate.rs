@@ -8,6 +8,7 @@ use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
 use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum, Tenure};
+use crate::actor::cell::{IS_SERVER, RUNS_UNIQUE_SERVER};
 use crate::actor::{Context, ProcessHandle, Received};
 use crate::cluster::core::{Core, UNIQUE_GRACE};
 use crate::cluster::state::life::Stage;
@@ -63,10 +64,14 @@ impl Candidate {
             match outcome {
                 Ok(token) if body.may_start(&core, &self.name) => {
                     drop(core);
+                    self.ctx.trap_exit(true);
+                    if body.process.cell.has(IS_SERVER) {
+                        self.ctx.cell().set(RUNS_UNIQUE_SERVER);
+                    }
                     // Fails only if the body has been killed already.
                     let _gone = confirm.send(token);
-                    self.ctx.trap_exit(true);
                     let watched = self.watch(&body).await;
+                    self.ctx.cell().clear(RUNS_UNIQUE_SERVER);
                     self.ctx.trap_exit(false);
                     drop(body);
                     watched?;
@@ -135,7 +140,7 @@ impl Candidate {
         let asked = runtime.clock().now();
         let mut is_asked = false;
         loop {
-            is_asked = is_asked || runtime.ask_to_end(&body.process);
+            is_asked = is_asked || runtime.ask_to_end(&body.process, ExitReason::Shutdown);
             tokio::select! {
                 biased;
                 _ = body.process.join() => break,

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use regatta_proto::engine::ConfirmRequest;
 use regatta_proto::id::{Name, ParseIdError, Pid};
-use regatta_proto::reason::ExitReason;
 use regatta_proto::registry::ConflictPolicy;
 pub use regatta_proto::registry::{FencingToken, Quorum};
 use thiserror::Error;
 use tokio::sync::oneshot;
 
+use crate::actor::registry::GlobalUse;
 use crate::actor::{Received, RegisterError};
 use crate::cluster::core::Core;
 use crate::cluster::node::ClusterNode;
@@ -134,6 +134,9 @@ impl ClusterNode {
     /// lease has expired. An attempt to register the name asks the voters, and fails with `Taken` by its deadline if
     /// the lease is still running.
     ///
+    /// The process may already have the name as a local or global one. If it has the name confirmed, it gets its token again,
+    /// and keeps its options.
+    ///
     /// Cancel safe: if the future is dropped, the registration is undone.
     ///
     /// ```
@@ -188,7 +191,7 @@ impl ClusterNode {
     /// name, or if it was registered without confirmation.
     #[must_use]
     pub fn fencing_token(&self, name: &str) -> Option<FencingToken> {
-        self.core().names.read().get(name).and_then(|owner| owner.token)
+        self.core().owner(name).and_then(|owner| owner.token)
     }
 }
 
@@ -214,10 +217,22 @@ impl Core {
         if pid.incarnation() != self.id.incarnation || !self.runtime.track(pid) {
             return Err(ConfirmNameError::NoProc);
         }
-        self.runtime.register(name.as_str(), pid).map_err(|error| match error {
-            RegisterError::Taken { .. } => ConfirmNameError::Taken { node: self.id.name.to_string() },
-            _ => ConfirmNameError::NoProc,
-        })?;
+        if let Some(token) =
+            self.owner(name.as_str()).filter(|owner| owner.pid == pid).and_then(|owner| owner.token)
+        {
+            return Ok(token);
+        }
+        // If this attempt failed, it would undo the other one.
+        if self.read_engine(|engine| engine.is_confirming(name.as_str(), pid.serial())) {
+            return Err(ConfirmNameError::Taken { node: self.id.name.to_string() });
+        }
+
+        self.runtime.add_global_name(name.clone(), pid, GlobalUse::Registered).map_err(
+            |error| match error {
+                RegisterError::Taken { .. } => ConfirmNameError::Taken { node: self.id.name.to_string() },
+                _ => ConfirmNameError::NoProc,
+            },
+        )?;
         let call = self.awaited.number();
         let (done, outcome) = oneshot::channel();
         self.awaited.confirms.lock().insert(call, done);
@@ -239,7 +254,8 @@ impl Core {
         if !self.runtime.is_alive(pid) {
             return Err(ConfirmNameError::NoProc);
         }
-        let token = outcome.await.unwrap_or(Err(regatta_proto::registry::ConfirmError::Shutdown))?;
+        let outcome = outcome.await.unwrap_or(Err(regatta_proto::registry::ConfirmError::Shutdown));
+        let token = outcome.inspect_err(|_| self.runtime.note_refused_name(pid))?;
         attempt.confirmed = true;
         if quorum == Quorum::Majority {
             self.warn_if_alone(&name);
@@ -263,9 +279,12 @@ impl Core {
     }
 
     fn confirm(&self, request: ConfirmRequest, tenure: Tenure) {
-        self.with_engine(|now, engine, host| match tenure {
-            Tenure::Lease => engine.confirm(now, request, host),
-            Tenure::Fenced => engine.confirm_fenced(now, request, host),
+        self.with_engine(|now, engine, host| {
+            self.withdraw_if_ended(now, engine, &request.name, host);
+            match tenure {
+                Tenure::Lease => engine.confirm(now, request, host),
+                Tenure::Fenced => engine.confirm_fenced(now, request, host),
+            }
         });
         if self.standing.get().is_some() {
             // Wakes the task of the roster.
@@ -285,12 +304,7 @@ impl Core {
         let node = &self.id.name;
         let arbiter = if self.standing.get().is_some() { "the roster" } else { "a majority" };
         tracing::warn!(%node, %name, %pid, %token, "lost a global name: {arbiter} no longer confirms it");
-        self.runtime.unregister(name.as_str(), pid);
-        if policy == ConflictPolicy::KillLoser {
-            self.runtime.exit_from(self.runtime.node_pid(), pid, ExitReason::Killed);
-        } else {
-            self.runtime.notify(pid, Received::NameLost { name: name.clone(), token });
-        }
+        self.handle_loss(name, pid, policy, Received::NameLost { name: name.clone(), token });
     }
 }
 
@@ -314,8 +328,9 @@ impl Drop for Attempting<'_> {
         self.core.awaited.confirms.lock().remove(&self.call);
         if !self.confirmed {
             let (name, serial) = (self.name.as_str(), self.pid.serial());
-            self.core.with_engine(|now, engine, host| engine.unregister(now, name, serial, host));
-            self.core.runtime.unregister(name, self.pid);
+            self.core.with_engine(|now, engine, host| engine.cancel_confirm(now, name, serial, host));
+            // A server may have lost the name under which it was started while it waited.
+            self.core.end_registration(name, self.pid);
         }
     }
 }

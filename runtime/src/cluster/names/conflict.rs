@@ -7,9 +7,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use regatta_proto::id::{Name, Pid};
-use regatta_proto::reason::ExitReason;
 use regatta_proto::registry::{ConflictPolicy, Owner};
 
+use crate::actor::registry::GlobalUse;
 use crate::actor::{Received, foreign};
 use crate::cluster::core::Core;
 pub use crate::cluster::state::resolvers::{Keep, NameConflict, Resolver};
@@ -67,19 +67,32 @@ impl Core {
         let pid = Pid::new(self.id.incarnation, serial);
         let (node, winner_node) = (&self.id.name, &winner.node);
         tracing::warn!(%node, %name, %pid, winner = %winner_node, "lost a global name to an earlier registration");
-        self.runtime.unregister(name.as_str(), pid);
-        self.resolvers.forget(serial, name.as_str());
+        self.handle_loss(
+            name,
+            pid,
+            policy,
+            Received::NameConflict { name: name.clone(), other: winner.pid, kept: false },
+        );
+    }
+
+    /// Kills, stops or notifies a process that has lost a global name.
+    pub(super) fn handle_loss(&self, name: &Name, pid: Pid, policy: ConflictPolicy, notice: Received) {
+        let usage = self.clear_registration(name.as_str(), pid);
+        let Some(process) = self.runtime.process(pid) else { return };
         if policy == ConflictPolicy::KillLoser {
-            self.runtime.exit_from(self.runtime.node_pid(), pid, ExitReason::Killed);
+            process.kill();
+        } else if usage == Some(GlobalUse::Essential) {
+            self.runtime.stop_for_lost_name(&process);
         } else {
-            self.notify(name, pid, winner, false);
+            self.runtime.notify(pid, notice);
         }
     }
 
     /// A process of this node keeps a global name that another process has claimed too.
     pub(crate) fn name_kept(&self, name: &Name, serial: u64, loser: &Owner, policy: ConflictPolicy) {
         if policy == ConflictPolicy::NotifyBoth {
-            self.notify(name, Pid::new(self.id.incarnation, serial), loser, true);
+            let notice = Received::NameConflict { name: name.clone(), other: loser.pid, kept: true };
+            self.runtime.notify(Pid::new(self.id.incarnation, serial), notice);
         }
     }
 
@@ -105,9 +118,5 @@ impl Core {
         self.with_engine(|now, engine, host| {
             engine.resolve(now, name.as_str(), serial, claimed_at, keeps, host);
         });
-    }
-
-    fn notify(&self, name: &Name, pid: Pid, other: &Owner, kept: bool) {
-        self.runtime.notify(pid, Received::NameConflict { name: name.clone(), other: other.pid, kept });
     }
 }

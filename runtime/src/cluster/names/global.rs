@@ -3,12 +3,20 @@
 //! A global name is also registered locally, so that it works on the process's own node. Both registrations
 //! end together: when the process ends, when it is unregistered, or when an earlier registration on another
 //! node wins.
+//!
+//! A process that ends must not lock the engine, so the network loop withdraws its names a moment later. Until then, lookups
+//! and registrations check for themselves whether a local holder is alive.
 
+use std::time::Instant;
+
+use regatta_proto::engine::Engine;
+use regatta_proto::host::Host;
 use regatta_proto::id::{Name, Pid};
-use regatta_proto::registry::ClaimError;
+use regatta_proto::registry::{ClaimError, Owner};
 
 use super::conflict::OnConflict;
 use crate::actor::RegisterError;
+use crate::actor::registry::GlobalUse;
 use crate::cluster::core::Core;
 use crate::cluster::error::RegisterGlobalError;
 use crate::cluster::node::ClusterNode;
@@ -19,7 +27,9 @@ impl ClusterNode {
     ///
     /// The process is also registered locally under this name. Both registrations end with the process. If
     /// two nodes register the same name before they hear of each other, the earlier registration wins on all
-    /// nodes, and the loser is notified.
+    /// nodes, and the loser is notified. A server should rather [start under its name](crate::Runtime::start_global).
+    ///
+    /// Registering a name that the process already has succeeds, and changes only what happens in a conflict.
     ///
     /// ```
     /// # use regatta::prelude::*;
@@ -65,9 +75,10 @@ impl ClusterNode {
         self.core().register_global(Name::new(name.into())?, pid, on_conflict)
     }
 
-    /// Removes a global name that a process of this node holds. Returns whether one did.
+    /// Removes a global name that a process of this node holds. Returns whether one did. A server that was
+    /// [started under the name](crate::Runtime::start_global) stops.
     pub fn unregister_global(&self, name: &str) -> bool {
-        let owner = self.core().names.read().get(name).map(|owner| owner.pid);
+        let owner = self.core().owner(name).map(|owner| owner.pid);
         let own = owner.filter(|pid| pid.incarnation() == self.core().id.incarnation);
         own.is_some_and(|pid| self.core().unregister_global(name, pid))
     }
@@ -75,21 +86,23 @@ impl ClusterNode {
     /// The name of the node whose process holds a global name, as this node sees it.
     #[must_use]
     pub fn whereis_global(&self, name: &str) -> Option<String> {
-        self.core().names.read().get(name).map(|owner| owner.node.to_string())
+        self.core().owner(name).map(|owner| owner.node.to_string())
     }
 
     /// The process that holds a global name, as this node sees it.
     #[must_use]
     pub fn whereis_global_pid(&self, name: &str) -> Option<Pid> {
-        self.core().names.read().get(name).map(|owner| owner.pid)
+        let pid = self.core().names.read().get(name)?.pid;
+        (!self.runtime().has_ended_here(pid)).then_some(pid)
     }
 
     /// All global names, each with the name of its holder's node, sorted, as this node sees them.
     #[must_use]
     pub fn global_names(&self) -> Vec<(String, String)> {
         let names = self.core().names.read();
+        let held = names.iter().filter(|(_, owner, _)| !self.runtime().has_ended_here(owner.pid));
         let mut all: Vec<_> =
-            names.iter().map(|(name, owner, _)| (name.to_string(), owner.node.to_string())).collect();
+            held.map(|(name, owner, _)| (name.to_string(), owner.node.to_string())).collect();
         drop(names);
         all.sort();
         all
@@ -110,6 +123,12 @@ impl ClusterNode {
 }
 
 impl Core {
+    /// The process that holds a global name, as this node sees it.
+    pub(crate) fn owner(&self, name: &str) -> Option<Owner> {
+        let owner = self.names.read().get(name).cloned();
+        owner.filter(|owner| !self.runtime.has_ended_here(owner.pid))
+    }
+
     /// Registers a local process here and in the whole cluster.
     pub(crate) fn register_global(
         &self,
@@ -122,24 +141,32 @@ impl Core {
         if !self.runtime.track(pid) {
             return Err(RegisterGlobalError::NoProc);
         }
-        self.runtime.register(name.as_str(), pid).map_err(|error| match error {
-            RegisterError::Taken { .. } => taken(self.id.name.as_str()),
-            _ => RegisterGlobalError::NoProc,
-        })?;
         let policy = on_conflict.policy();
         // Before the claim, because the resolver may be called as soon as there is one.
         if let OnConflict::Resolve(resolver) = on_conflict {
             self.resolvers.put(pid.serial(), name.clone(), resolver);
         }
-        let claimed = self
-            .with_engine(|now, engine, host| engine.register(now, name.clone(), pid.serial(), policy, host));
-        if let Err(error) = claimed {
-            self.resolvers.forget(pid.serial(), name.as_str());
-            self.runtime.unregister(name.as_str(), pid);
-            return Err(match error {
+        let claimed = self.with_engine(|now, engine, host| {
+            self.runtime.add_global_name(name.clone(), pid, GlobalUse::Registered).map_err(|error| {
+                match error {
+                    RegisterError::Taken { .. } => taken(self.id.name.as_str()),
+                    _ => RegisterGlobalError::NoProc,
+                }
+            })?;
+            self.withdraw_if_ended(now, engine, &name, host);
+            if engine.owner(name.as_str()).is_some_and(|owner| owner.pid == pid) {
+                engine.set_conflict_policy(now, &name, policy);
+                return Ok(());
+            }
+            engine.register(now, name.clone(), pid.serial(), policy, host).map_err(|error| match error {
                 ClaimError::Taken(owner) => taken(owner.node.as_str()),
                 ClaimError::TooMany { max } => RegisterGlobalError::TooMany { max },
-            });
+            })
+        });
+        if claimed.is_err() {
+            self.clear_registration(name.as_str(), pid);
+            self.runtime.note_refused_name(pid);
+            return claimed;
         }
         // If the process has ended by now, that may have been handled before there was a claim to withdraw.
         if !self.runtime.is_alive(pid) {
@@ -154,9 +181,44 @@ impl Core {
         let withdrawn =
             self.with_engine(|now, engine, host| engine.unregister(now, name, pid.serial(), host));
         if withdrawn {
-            self.resolvers.forget(pid.serial(), name);
-            self.runtime.unregister(name, pid);
+            self.end_registration(name, pid);
         }
         withdrawn
+    }
+
+    /// [`clear_registration`](Self::clear_registration), which also stops a server that was started under the name.
+    pub(super) fn end_registration(&self, name: &str, pid: Pid) {
+        if self.clear_registration(name, pid) == Some(GlobalUse::Essential)
+            && let Some(server) = self.runtime.process(pid)
+        {
+            self.runtime.stop_for_lost_name(&server);
+        }
+    }
+
+    /// Withdraws the names of a local process that has ended while it claimed `name`.
+    pub(super) fn withdraw_if_ended(
+        &self,
+        now: Instant,
+        engine: &mut Engine,
+        name: &Name,
+        host: &mut impl Host,
+    ) {
+        if let Some(serial) = engine.local_claimant(name.as_str())
+            && self.runtime.has_ended_here(Pid::new(self.id.incarnation, serial))
+        {
+            engine.process_ended(now, serial, host);
+        }
+    }
+
+    /// Removes the local name and the resolver of a registration that has failed or ended, unless the process still has
+    /// another claim to the name. Returns what the name meant to the process.
+    pub(super) fn clear_registration(&self, name: &str, pid: Pid) -> Option<GlobalUse> {
+        // Under the engine's lock, so that a new registration keeps its local name.
+        let usage = self.read_engine(|engine| {
+            let has_claim = engine.local_claimant(name) == Some(pid.serial());
+            (!has_claim).then(|| self.runtime.remove_global_name(name, pid))
+        })?;
+        self.resolvers.forget(pid.serial(), name);
+        usage
     }
 }

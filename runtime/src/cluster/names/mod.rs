@@ -3,6 +3,8 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `global` | registers processes under global names |
+//! | `server` | the name of a server that is started under it |
+//! | `exchange` | waits until peers and this node know each other's names |
 //! | `conflict` | what happens when two nodes register the same one |
 //! | `confirmed` | names that a majority confirms |
 //! | `unique`, `candidate` | cluster singletons; the process that runs one when its node may |
@@ -10,5 +12,10 @@
 mod candidate;
 pub mod confirmed;
 pub mod conflict;
+mod exchange;
 mod global;
+mod server;
 mod unique;
+
+pub(super) use exchange::REFRESH_MAX;
+pub(super) use server::register_server;

@@ -111,7 +111,7 @@ impl ClusterNode {
     /// `args` is called for each start, with the fencing token. If the server fails, also in its `init`, that
     /// is logged and one of the candidates starts it again. Callers on any node find it by its name.
     ///
-    /// When its candidate exits or its node leaves, the server handles the requests that it has, and runs
+    /// When its candidate exits, its node leaves or its runtime shuts down, the server handles the requests that it has, and runs
     /// [`Server::terminate`] whether it traps exits or not. Until another node has started it, new calls fail with an
     /// error that is [safe to retry](crate::CallError::may_have_happened).
     ///
@@ -183,7 +183,7 @@ impl ClusterNode {
         let args = Arc::new(args);
         self.candidate(name.into(), quorum, move |ctx, confirmed| {
             let args = Arc::clone(&args);
-            ctx.runtime().start_later::<S>(ServerOptions::default(), async move {
+            ctx.runtime().start_later::<S>(ServerOptions::default(), None, async move {
                 confirmed.await.ok().map(|token| args(token))
             })
         })

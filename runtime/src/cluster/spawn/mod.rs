@@ -2,10 +2,16 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `factory` | factories that peers may call, and requests to those of peers |
+//! | `request` | asks a node to start a process |
+//! | `factory` | starts a process on this node, for such a request |
+//! | `report` | tells a supervisor on another node whether its child has started |
 //! | `child` | remote processes as children of a supervisor |
 
 mod child;
 mod factory;
+mod report;
+mod request;
 
-pub use factory::{RemoteChild, SpawnRemote, Spawnable};
+pub(super) use factory::Made;
+pub use factory::Spawnable;
+pub use request::{RemoteChild, SpawnRemote};

@@ -31,10 +31,16 @@ impl Factories {
         let before = self.registered.write().insert(name, factory);
         drop(before);
     }
+
+    /// Drops all factories. One that holds its node would keep the node alive for ever.
+    pub(crate) fn clear(&self) {
+        let all = std::mem::take(&mut *self.registered.write());
+        foreign::discard(all);
+    }
 }
 
 impl Drop for Factories {
     fn drop(&mut self) {
-        foreign::discard(self.registered.get_mut().drain());
+        self.clear();
     }
 }

@@ -39,9 +39,9 @@ pub(crate) struct Life {
     /// Whether a simulation blocks them. The loop then runs no process either.
     #[cfg(feature = "instrument")]
     pub(crate) is_held: AtomicBool,
-    /// How many unique processes run here.
+    /// How many unique processes, and servers that were started under a global name, run here.
     pub(crate) unique: watch::Sender<usize>,
-    /// Their names.
+    /// The names of the unique processes.
     pub(crate) unique_names: Mutex<BTreeMap<Pid, Name>>,
 }
 

@@ -65,11 +65,16 @@ impl Resolvers {
     pub(crate) fn take(&self, serial: u64) -> Vec<Resolver> {
         self.0.lock().remove(&serial).unwrap_or_default().into_values().collect()
     }
+
+    /// Drops all resolvers. One that holds its node would keep the node alive for ever.
+    pub(crate) fn clear(&self) {
+        let all = std::mem::take(&mut *self.0.lock());
+        foreign::discard(all.into_values().flat_map(BTreeMap::into_values));
+    }
 }
 
 impl Drop for Resolvers {
     fn drop(&mut self) {
-        let all = std::mem::take(self.0.get_mut());
-        foreign::discard(all.into_values().flat_map(BTreeMap::into_values));
+        self.clear();
     }
 }

@@ -4,7 +4,7 @@ use regatta_proto::access::Principal;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::id::{Name, Pid};
 use regatta_proto::registry::{ConflictPolicy, FencingToken, Owner};
-use regatta_proto::spawn::SpawnRequest;
+use regatta_proto::spawn::{ChildStart, SpawnRequest};
 use regatta_proto::wire::query::Query;
 
 use super::attach::Asker;
@@ -12,14 +12,8 @@ use super::attach::Asker;
 /// Work that must run without the engine's lock.
 #[derive(Debug)]
 pub(crate) enum Work {
-    /// Run a factory for a peer; `is_supervised` if the caller is to be the child's parent.
-    Spawn {
-        connection: PeerConnectionId,
-        spawner: Principal,
-        caller: Pid,
-        request: SpawnRequest,
-        is_supervised: bool,
-    },
+    /// Run a factory for a peer.
+    Spawn { peer: Spawner, order: SpawnOrder },
     /// Answer a peer's query.
     AnswerQuery { asker: Asker, query: Query },
     /// A local process lost a global name.
@@ -30,4 +24,28 @@ pub(crate) enum Work {
     NameUnconfirmed { name: Name, serial: u64, token: FencingToken, policy: ConflictPolicy },
     /// The program decides which of two claims to a name stays.
     NameConflict { name: Name, serial: u64, other: Owner, claimed_at: u64 },
+}
+
+/// The peer that has requested a spawn.
+#[derive(Debug)]
+pub(crate) struct Spawner {
+    pub(crate) connection: PeerConnectionId,
+    pub(crate) principal: Principal,
+}
+
+/// A spawn as its caller has ordered it.
+#[derive(Debug)]
+pub(crate) struct SpawnOrder {
+    pub(crate) caller: Pid,
+    pub(crate) request: SpawnRequest,
+    /// Whether the caller is to be the child's parent.
+    pub(crate) is_supervised: bool,
+    /// Set if the parent waits until the child has started.
+    pub(crate) start: Option<ChildStart>,
+}
+
+impl SpawnOrder {
+    pub(crate) fn predecessors(&self) -> impl Iterator<Item = Pid> {
+        self.start.iter().flat_map(|start| &start.predecessors).copied()
+    }
 }

@@ -22,3 +22,4 @@ mod rosters;
 mod sends;
 mod topics;
 mod trust;
+mod waiting;

@@ -238,4 +238,4 @@ impl Clock for VirtualClock {
 /// Few enough to keep each test short. A case that must not be left to chance is a loop in its test.
 const SEEDS: u64 = 6;
 /// In virtual time. It only keeps a failed test from hanging.
-const DEADLINE: Duration = Duration::from_secs(100);
+const DEADLINE: Duration = Duration::from_secs(600);

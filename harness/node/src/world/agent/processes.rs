@@ -83,7 +83,7 @@ impl Agent {
         Ok(child.pid)
     }
 
-    /// Starts a process on the caller's own node, which the runtime's remote spawn does not do.
+    /// Starts a process on the caller's own node. Unlike a remote spawn, this also works for a caller that runs no jobs.
     fn spawn_here(&self, caller: Pid, spawn: &Spawn) -> Result<Pid, NodeError> {
         let runtime = self.node.runtime();
         let setup = self.setup_of(&spawn.label, spawn.args.as_ref());

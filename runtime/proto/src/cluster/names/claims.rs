@@ -1,7 +1,8 @@
 //! Claims as the table stores them, by name and by owner.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::ended::RecentEnds;
 use super::own::Claim;
 use crate::access::Principal;
 use crate::id::{Name, NodeId};
@@ -91,9 +92,10 @@ pub(super) struct OwnerState {
     pub(super) claims: usize,
     /// Claims to names; `claims` also counts each join of a group.
     pub(super) names: usize,
-    /// Those names, so that they are found without a scan of the table. May also contain withdrawn ones, and
-    /// duplicates.
-    pub(super) index: Vec<Name>,
+    /// A peer's names by the serials of their processes, so that they are found without a scan of the table. No entry has
+    /// `None`, which only serves as the start of a range.
+    pub(super) index: BTreeSet<(u64, Option<Name>)>,
+    pub(super) ended: RecentEnds,
     /// Claims to names that were not received in this sync round.
     pub(super) stale: usize,
     /// Counts the full transfers.
@@ -121,7 +123,8 @@ impl OwnerState {
             announced: (0, 0),
             claims: 0,
             names: 0,
-            index: Vec::new(),
+            index: BTreeSet::new(),
+            ended: RecentEnds::default(),
             stale: 0,
             sync_round: 0,
             is_syncing: false,

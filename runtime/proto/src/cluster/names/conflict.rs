@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::change::Change;
 use super::claims::{ClaimEntry, Claimants};
 use super::table::{Names, OWN};
-use crate::id::{Incarnation, Name, NodeId, NodeName, Pid};
+use crate::id::{Name, NodeId, Pid};
 use crate::registry::{FencingToken, Owner};
 use crate::wire::control;
 
@@ -18,7 +18,7 @@ impl Names {
         let is_mine = self.own.holder(name.as_str()) == Some(serial) && self.best(claimants).owner == OWN;
         // If the other claim has been withdrawn, there is nothing left to yield to.
         let is_there =
-            claimants.all().iter().any(|entry| entry.owner != OWN && entry.claim.claimed_at == claimed_at);
+            claimants.all().iter().any(|entry| is_rival(entry) && entry.claim.claimed_at == claimed_at);
         if !is_mine || !is_there {
             // Should the claim come again, the program decides again.
             self.own.forget_conflict(&name, claimed_at);
@@ -70,7 +70,7 @@ impl Names {
         for entry in self.claims.get_mut(&name).expect("just found").all_mut() {
             entry.claim.is_granted = entry.owner == number || entry.owner == OWN && entry.claim.is_granted;
         }
-        self.note_change(&mut changes, name, Some(before));
+        self.note_change(&mut changes, name, before);
         changes
     }
 
@@ -100,7 +100,7 @@ impl Names {
             }
             return;
         }
-        let mut others: Vec<ClaimEntry> = all.iter().copied().filter(|entry| entry.owner != OWN).collect();
+        let mut others: Vec<ClaimEntry> = all.iter().copied().filter(is_rival).collect();
         others.sort_by_key(|entry| self.rank(entry));
         for entry in others {
             let (name, other, claim) = (name.clone(), self.as_owner(&entry), entry.claim);
@@ -115,8 +115,9 @@ impl Names {
         }
     }
 
-    pub(super) fn winner(&self, claimants: &Claimants) -> Owner {
-        self.as_owner(&self.best(claimants))
+    pub(super) fn winner(&self, claimants: &Claimants) -> Option<Owner> {
+        let best = self.best(claimants);
+        (!best.claim.has_ended).then(|| self.as_owner(&best))
     }
 
     pub(super) fn best(&self, claimants: &Claimants) -> ClaimEntry {
@@ -127,14 +128,17 @@ impl Names {
         }
     }
 
-    pub(super) fn rank(
-        &self,
-        entry: &ClaimEntry,
-    ) -> (Reverse<(bool, bool, u64)>, u64, Incarnation, NodeName) {
+    pub(super) fn rank(&self, entry: &ClaimEntry) -> impl Ord + use<> {
         let id = &self.owner_state(entry.owner).id;
         let is_granted = entry.claim.is_granted;
         let confirmation = (is_granted && entry.owner == OWN, is_granted, entry.claim.token);
-        (Reverse(confirmation), entry.claim.claimed_at, id.incarnation, id.name.clone())
+        (
+            entry.claim.has_ended,
+            Reverse(confirmation),
+            entry.claim.claimed_at,
+            id.incarnation,
+            id.name.clone(),
+        )
     }
 
     pub(super) fn as_owner(&self, entry: &ClaimEntry) -> Owner {
@@ -142,6 +146,11 @@ impl Names {
         let pid = Pid::new(id.incarnation, entry.claim.serial);
         Owner { node: id.name.clone(), pid, token: token(entry.claim.token) }
     }
+}
+
+/// Whether a claim competes with a local one.
+const fn is_rival(entry: &ClaimEntry) -> bool {
+    entry.owner != OWN && !entry.claim.has_ended
 }
 
 /// 0 means that the claim is not confirmed.

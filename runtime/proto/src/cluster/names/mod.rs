@@ -25,6 +25,7 @@
 mod change;
 mod claims;
 mod conflict;
+mod ended;
 mod groups;
 mod omitted;
 mod own;

@@ -36,6 +36,8 @@ pub(super) struct Claim {
     pub(super) token: u64,
     /// This node has seen the token granted: by its own vote, or to itself by a majority. Not announced.
     pub(super) is_granted: bool,
+    /// This node has heard of the end of the process, so the claim no longer counts. Not announced.
+    pub(super) has_ended: bool,
 }
 
 /// What one change is about, and where a page ends. All names sort before all memberships.
@@ -54,7 +56,7 @@ pub(super) fn membership_hash(group: &str, serial: u64, count: u32) -> u64 {
 impl From<&control::Claim> for Claim {
     fn from(claim: &control::Claim) -> Self {
         let control::Claim { serial, claimed_at, resolves, kept_against, token, .. } = *claim;
-        Self { serial, claimed_at, resolves, kept_against, token, is_granted: false }
+        Self { serial, claimed_at, resolves, kept_against, token, is_granted: false, has_ended: false }
     }
 }
 

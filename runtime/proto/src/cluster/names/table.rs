@@ -44,7 +44,12 @@ impl Names {
 
     /// The owner of the name.
     pub(crate) fn owner(&self, name: &str) -> Option<Owner> {
-        self.claims.get(name).map(|claimants| self.winner(claimants))
+        self.claims.get(name).and_then(|claimants| self.winner(claimants))
+    }
+
+    /// The local process that claims the name.
+    pub(crate) fn local_holder(&self, name: &str) -> Option<u64> {
+        self.own.holder(name)
     }
 
     /// Claims a name for a local process, unless the name has an owner.
@@ -60,8 +65,15 @@ impl Names {
         }
         self.clock = (wall_ms << CLOCK_COUNTER_BITS).max(self.clock + 1);
         let resolves = policy == ConflictPolicy::Resolve;
-        let claim =
-            Claim { serial, claimed_at: self.clock, resolves, kept_against: 0, token: 0, is_granted: false };
+        let claim = Claim {
+            serial,
+            claimed_at: self.clock,
+            resolves,
+            kept_against: 0,
+            token: 0,
+            is_granted: false,
+            has_ended: false,
+        };
         self.own.claim(name.clone(), claim, policy);
         self.insert(name, ClaimEntry { owner: OWN, sync_round: 0, claim });
         Ok(())
@@ -85,6 +97,7 @@ impl Names {
             kept_against: 0,
             token: token.raw(),
             is_granted: true,
+            has_ended: false,
         };
         self.own.claim(name.clone(), claim, policy);
         self.insert(name.clone(), ClaimEntry { owner: OWN, sync_round: 0, claim });
@@ -101,6 +114,18 @@ impl Names {
     /// The conflict policy of the local claim to a name.
     pub(crate) fn policy(&self, name: &str) -> ConflictPolicy {
         self.own.policy(name)
+    }
+
+    /// Changes the conflict policy of an unconfirmed local claim. Returns whether it has changed.
+    pub(crate) fn set_policy(&mut self, name: &Name, policy: ConflictPolicy) -> bool {
+        let mut claims = self.claims.get(name).into_iter().flat_map(Claimants::all);
+        let own = claims.find(|entry| entry.owner == OWN && entry.claim.token == 0).copied();
+        let Some(mut entry) = own.filter(|_| self.policy(name.as_str()) != policy) else { return false };
+
+        entry.claim.resolves = policy == ConflictPolicy::Resolve;
+        self.own.claim(name.clone(), entry.claim, policy);
+        self.insert(name.clone(), entry);
+        true
     }
 
     /// Withdraws a name if the local process `serial` holds it.
@@ -150,6 +175,7 @@ impl Names {
     pub(super) fn insert(&mut self, name: Name, mut entry: ClaimEntry) {
         use std::collections::btree_map::Entry;
         let hash = entry.claim.hash(name.as_str());
+        entry.claim.has_ended = self.owner_state(entry.owner).ended.contains(entry.claim.serial);
         let before = match self.claims.entry(name.clone()) {
             Entry::Vacant(slot) => {
                 slot.insert(Claimants::One(entry));
@@ -160,19 +186,22 @@ impl Names {
                     |old: &&ClaimEntry| old.owner == entry.owner && old.claim.token == entry.claim.token;
                 entry.claim.is_granted |=
                     slot.get().all().iter().find(is_same).is_some_and(|old| old.claim.is_granted);
-                let before = slot.get_mut().insert(entry);
-                before.map(|before| (before.claim.hash(slot.key().as_str()), before.sync_round))
+                slot.get_mut().insert(entry)
             }
         };
         let state = self.owner_state_mut(entry.owner);
-        let (hash_before, was_stale) =
-            before.map_or((0, false), |(hash, sync_round)| (hash, sync_round != state.sync_round));
+        let (hash_before, was_stale) = before.map_or((0, false), |before| {
+            (before.claim.hash(name.as_str()), before.sync_round != state.sync_round)
+        });
         state.claims += usize::from(before.is_none());
         state.names += usize::from(before.is_none());
         state.stale -= usize::from(was_stale);
         state.digest = state.digest.wrapping_sub(hash_before).wrapping_add(hash);
-        if before.is_none() && entry.owner != OWN {
-            state.index.push(name);
+        if entry.owner != OWN {
+            if let Some(before) = before {
+                state.index.remove(&(before.claim.serial, Some(name.clone())));
+            }
+            state.index.insert((entry.claim.serial, Some(name)));
         }
     }
 
@@ -180,11 +209,10 @@ impl Names {
     pub(super) fn names_of(&self, number: u32, which: impl Fn(&ClaimEntry) -> bool) -> Vec<Name> {
         let matches =
             |claimants: &Claimants| claimants.all().iter().any(|entry| entry.owner == number && which(entry));
-        let index = self.owner_state(number).index.iter();
+        let index = self.owner_state(number).index.iter().flat_map(|(_, name)| name);
         let mut names: Vec<Name> =
             index.filter(|name| self.claims.get(*name).is_some_and(matches)).cloned().collect();
         names.sort();
-        names.dedup();
         names
     }
 
@@ -198,13 +226,10 @@ impl Names {
             state.names -= 1;
             state.stale -= usize::from(entry.sync_round != state.sync_round);
             state.digest = state.digest.wrapping_sub(hash);
+            state.index.remove(&(entry.claim.serial, Some(name.clone())));
         }
         if let Some(left) = left {
             self.claims.insert(name, left);
-        }
-        let state = self.owner_state(number);
-        if state.index.len() > 2 * state.names {
-            self.owner_state_mut(number).index = self.names_of(number, |_| true);
         }
         removed
     }

@@ -488,7 +488,7 @@ fn converge(all: &mut [Names], order: &[(usize, usize)]) {
 }
 
 fn view(names: &Names) -> Vec<(Name, Owner)> {
-    names.claims.iter().map(|(name, claimants)| (name.clone(), names.winner(claimants))).collect()
+    names.claims.iter().map(|(name, claimants)| (name.clone(), names.winner(claimants).unwrap())).collect()
 }
 
 proptest! {

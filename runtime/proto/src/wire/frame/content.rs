@@ -5,7 +5,7 @@ use thiserror::Error;
 
 use crate::id::Reference;
 use crate::signal::{Delivery, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::mark::{Encoding, Mark};
 
 /// Why a frame is invalid. The frame is not delivered, and the connection ends.
@@ -132,6 +132,15 @@ pub enum FrameBody<'a> {
         /// What the frame says about it.
         mark: Mark,
     },
+    /// A remote spawn by a supervisor that waits until its child has started.
+    ChildSpawn {
+        /// The spawn.
+        request: SpawnRequest,
+        /// What the supervisor adds.
+        start: ChildStart,
+    },
+    /// The sender's node or its runtime has begun to shut down.
+    Leaving,
 }
 
 /// A decoded frame.

@@ -6,10 +6,10 @@ use bytes::{Buf, Bytes};
 
 use super::content::{BulkKind, Frame, FrameBody, FrameError};
 use super::kind::{self, GROUP, NAMED, OPTIONAL, target_flags};
-use crate::id::{Name, Reference, name_text};
+use crate::id::{Incarnation, Name, Pid, Reference, name_text};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding, Mark};
 use crate::wire::varint;
 
@@ -155,6 +155,13 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
             data = &[];
             FrameBody::Spawn(request)
         }
+        kind::CHILD_SPAWN => {
+            let start = take_child_start(&mut data)?;
+            let request = take_spawn(&mut data, frame)?;
+            data = &[];
+            FrameBody::ChildSpawn { request, start }
+        }
+        kind::LEAVING => FrameBody::Leaving,
         kind::SPAWN_REPLY => {
             let call = take_number(&mut data, "call")?;
             let status = take_u8(&mut data, "status")?;
@@ -288,6 +295,17 @@ fn take_spawn(data: &mut &[u8], frame: &Bytes) -> Result<SpawnRequest, FrameErro
     let args = frame.slice(frame.len() - data.len()..);
     let (link, bound) = (flags & 1 != 0, flags & 8 != 0);
     Ok(SpawnRequest { call, factory, register, link, bound, monitor, deadline, args })
+}
+
+fn take_child_start(data: &mut &[u8]) -> Result<ChildStart, FrameError> {
+    let report = take_reference(data)?;
+    let mut predecessors = Vec::new();
+    for _ in 0..take_u8(data, "predecessors")? {
+        let incarnation = data.try_get_u64_le().map_err(|_| FrameError::Short("predecessors"))?;
+        predecessors.push(Pid::new(Incarnation::from_raw(incarnation), take_number(data, "predecessors")?));
+    }
+    predecessors.truncate(ChildStart::PREDECESSORS_MAX);
+    Ok(ChildStart { report, predecessors })
 }
 
 fn take_reason(data: &mut &[u8]) -> Result<ExitReason, FrameError> {

@@ -7,7 +7,7 @@ use super::kind::{self, target_flags};
 use crate::id::Reference;
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::codec::LENGTH_BYTES;
 use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding};
 use crate::wire::varint;
@@ -166,7 +166,33 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
 
 /// Appends a remote spawn by process `from`; `is_supervised` if that process is to be the child's parent.
 pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, is_supervised: bool) {
-    let start = put_number(out, kind::SPAWN, from, TargetRef::Serial(0), request.call);
+    let start = begin(out, kind::SPAWN, from, TargetRef::Serial(0));
+    put_spawn_request(out, request, is_supervised);
+    end(out, start);
+}
+
+/// Appends a remote spawn by the supervisor `from`, which waits until the child has started.
+pub(crate) fn put_child_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, child: &ChildStart) {
+    let start = put_number(out, kind::CHILD_SPAWN, from, TargetRef::Serial(0), child.report.raw());
+    let predecessors = child.predecessors.iter().take(ChildStart::PREDECESSORS_MAX);
+    out.put_u8(predecessors.len() as u8);
+    for predecessor in predecessors {
+        out.put_u64_le(predecessor.incarnation().raw());
+        varint::put(out, predecessor.serial());
+    }
+
+    put_spawn_request(out, request, true);
+    end(out, start);
+}
+
+/// Appends the notice that the node is leaving, in the order of the signals of `from`.
+pub(crate) fn put_leaving(out: &mut BytesMut, from: u64) {
+    let start = begin(out, kind::LEAVING, from, TargetRef::Serial(0));
+    end(out, start);
+}
+
+fn put_spawn_request(out: &mut BytesMut, request: &SpawnRequest, is_supervised: bool) {
+    varint::put(out, request.call);
     let flags = u8::from(request.link)
         | u8::from(request.monitor.is_some()) << 1
         | u8::from(request.register.is_some()) << 2
@@ -182,7 +208,6 @@ pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, i
     }
     put_text(out, request.factory.as_str());
     out.put_slice(&request.args);
-    end(out, start);
 }
 
 /// Appends the reply to a remote spawn. `from` is the child, or 0 if none was started.

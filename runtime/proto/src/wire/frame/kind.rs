@@ -28,6 +28,8 @@ pub(super) const ACK: u8 = 16;
 pub(super) const FENCE: u8 = 17;
 pub(super) const TRACE_MARK: u8 = 18;
 pub(super) const MARKED_REQUEST: u8 = 19;
+pub(super) const CHILD_SPAWN: u8 = 20;
+pub(super) const LEAVING: u8 = 21;
 
 /// The flags for a target.
 pub(super) fn target_flags(to: TargetRef<'_>) -> u8 {

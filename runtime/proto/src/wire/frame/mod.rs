@@ -26,8 +26,8 @@ pub(crate) use self::decode::{
 };
 pub use self::encode::put_message;
 pub(crate) use self::encode::{
-    put_ack, put_ack_request, put_bulk, put_fence, put_refusal, put_reply, put_request, put_signal,
-    put_spawn, put_spawn_reply,
+    put_ack, put_ack_request, put_bulk, put_child_spawn, put_fence, put_leaving, put_refusal, put_reply,
+    put_request, put_signal, put_spawn, put_spawn_reply,
 };
 pub(crate) use self::queued::{
     begins_with_ack, begins_with_stub, detach_body, first_sender, number_of, with_number,

@@ -7,10 +7,10 @@ use proptest::prelude::*;
 
 use super::kind::{self, OPTIONAL};
 use super::*;
-use crate::id::{Name, Reference};
+use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
-use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding, Mark};
 
 fn whole(out: BytesMut) -> Bytes {
@@ -277,6 +277,33 @@ fn a_spawn_and_its_replies_round_trip() {
         let frame = whole(out);
         assert_eq!(read(&frame), Ok(Frame { from: 8, body: FrameBody::SpawnReply { call: 77, result } }));
     }
+}
+
+#[test]
+fn the_bytes_of_a_childs_spawn_and_of_the_notice_of_leaving_are_stable() {
+    let request = SpawnRequest {
+        call: 7,
+        factory: Name::new("f").unwrap(),
+        register: None,
+        link: true,
+        bound: false,
+        monitor: None,
+        deadline: Duration::from_millis(50),
+        args: Bytes::from_static(b"x"),
+    };
+    let start = ChildStart::new(Reference::from_raw(3), vec![Pid::new(Incarnation::from_raw(0x0102), 9)]);
+    let mut out = BytesMut::new();
+    put_child_spawn(&mut out, 6, &request, &start);
+    let frame = whole(out);
+    assert_eq!(&frame[..], [20, 6, 0, 3, 1, 2, 1, 0, 0, 0, 0, 0, 0, 9, 7, 17, 50, 1, b'f', b'x']);
+    assert_eq!(read(&frame), Ok(Frame { from: 6, body: FrameBody::ChildSpawn { request, start } }));
+    assert_eq!(read(&frame.slice(..9)), Err(FrameError::Short("predecessors")));
+
+    let mut out = BytesMut::new();
+    put_leaving(&mut out, 6);
+    let frame = whole(out);
+    assert_eq!(&frame[..], [21, 6, 0]);
+    assert_eq!(read(&frame), Ok(Frame { from: 6, body: FrameBody::Leaving }));
 }
 
 #[test]

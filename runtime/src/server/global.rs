@@ -1,0 +1,141 @@
+//! Servers that are started under a global name, as with `{global, Name}` in OTP.
+
+use regatta_proto::id::Name;
+use regatta_proto::reason::ExitReason;
+
+use super::starting::{StartFailure, Wait};
+use super::{Server, ServerOptions, ServerRef, StartError};
+use crate::actor::{Context, ProcessHandle, Received, Runtime, SpawnOptions};
+
+/// # Servers with a global name
+impl Runtime {
+    /// Starts a server under a global name, and waits until its `init` has returned. The runtime must belong to a node.
+    ///
+    /// `init` runs after all connected nodes know the name, or have not answered within
+    /// [`Limits::call_timeout`](crate::Limits::call_timeout). So if connected nodes start servers under one name at the same
+    /// time and all of them answer, exactly one of the servers runs its `init`.
+    ///
+    /// Each side of a network partition can start a server under the name. When the sides meet, the later server handles the
+    /// requests that it has, runs [`Server::terminate`], and ends with the custom reason `global name lost`. If two servers must
+    /// never run at once, use [`run_unique_server`](crate::ClusterNode::run_unique_server).
+    ///
+    /// The server stops with [`ExitReason::Shutdown`] when its node leaves or shuts down.
+    ///
+    /// If the future is dropped, the server starts all the same.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # struct Counter(u64);
+    /// # impl Server for Counter {
+    /// #     type Args = u64; type Call = (); type Reply = u64; type Cast = ();
+    /// #     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(start)) }
+    /// #     async fn call(&mut self, (): (), to: ReplyTo<Self>, _: &mut Context) -> Next { to.reply(self.0); Next::Continue }
+    /// # }
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// # tokyo.connect(london.local_addr()?).await?;
+    /// london.runtime().start_global::<Counter>("counter", ServerOptions::default(), 40).await?;
+    ///
+    /// let counter = ServerRef::<Counter>::global("counter")?;
+    /// assert_eq!(tokyo.runtime().call(&counter, ()).await?, 40);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// [`StartError`]; the process of the server has ended. [`StartError::Taken`] has the process that holds the name.
+    pub async fn start_global<S: Server>(
+        &self,
+        name: impl Into<String>,
+        options: ServerOptions,
+        args: S::Args,
+    ) -> Result<ServerRef<S>, StartError> {
+        self.launch_server::<S>(options, Some(name.into()), SpawnOptions::default(), args).reference().await
+    }
+
+    /// Like [`start_global`](Self::start_global), but does not wait. This is for the factory of a
+    /// [`remote_child`](crate::ClusterNode::remote_child), whose supervisor waits instead. A plain remote spawn returns before the
+    /// server has the name, unless it passes the same name as [`SpawnRemote::register`](crate::SpawnRemote::register).
+    ///
+    /// ```
+    /// use regatta::prelude::*;
+    ///
+    /// fn offer<S: Server<Args = Vec<u8>>>(node: &ClusterNode) {
+    ///     node.register_spawnable("lobby", |runtime, args| {
+    ///         runtime.spawn_global_server::<S>("lobby", ServerOptions::default(), args).pid()
+    ///     });
+    /// }
+    /// ```
+    pub fn spawn_global_server<S: Server>(
+        &self,
+        name: impl Into<String>,
+        options: ServerOptions,
+        args: S::Args,
+    ) -> ProcessHandle {
+        self.launch_server::<S>(options, Some(name.into()), SpawnOptions::default(), args).detach()
+    }
+
+    /// Stops a server that has lost the name under which it was started.
+    pub(crate) fn stop_for_lost_name(&self, server: &ProcessHandle) {
+        self.stop_global_server(server, ExitReason::custom(NAME_LOST));
+    }
+
+    /// Lets a server handle the requests that it has and end. With a full mailbox, it gets an exit signal.
+    pub(crate) fn stop_global_server(&self, server: &ProcessHandle, reason: ExitReason) {
+        if !self.ask_to_end(server, reason.clone()) {
+            self.exit_from(self.node_pid(), server.pid(), reason);
+        }
+    }
+}
+
+impl Context {
+    /// Like [`Runtime::start_global`], with this process as the parent and a link, as in [`start_link`](Self::start_link).
+    ///
+    /// # Errors
+    /// As [`Runtime::start_global`].
+    pub async fn start_link_global<S: Server>(
+        &self,
+        name: impl Into<String>,
+        options: ServerOptions,
+        args: S::Args,
+    ) -> Result<ServerRef<S>, StartError> {
+        self.launch_linked::<S>(options, Some(name.into()), args).reference().await
+    }
+}
+
+/// Whether a server has ended because it has lost its global name.
+pub(crate) fn is_lost_name(reason: &ExitReason) -> bool {
+    matches!(reason, ExitReason::Custom(text) if **text == *NAME_LOST.as_bytes())
+}
+
+/// Registers the global name of the starting server `ctx`.
+pub(super) async fn register(ctx: &Context, name: String) -> Result<(), StartFailure> {
+    let name = Name::new(name).map_err(|_| StartError::BadName)?;
+    let Some(node) = ctx.runtime().remote() else {
+        let cause = "a global name needs a node; start a `ClusterNode` with this runtime first";
+        return Err(StartError::Init(ExitReason::custom(cause)).into());
+    };
+
+    let holder = node.register_server(name, ctx.pid()).await.map_err(|reason| match reason {
+        ExitReason::Shutdown => StartError::Unreachable("this node is leaving or has left".to_owned()),
+        reason => StartError::Init(reason),
+    })?;
+    if holder != ctx.pid() {
+        return Err(StartFailure { error: StartError::Taken { by: holder }, wait: Wait::Unbounded });
+    }
+    Ok(())
+}
+
+/// For a server that ignores what it receives.
+pub(super) fn warn_of_dropped_notice(received: &Received, ctx: &Context) {
+    if let Received::NameConflict { name, kept: false, .. } | Received::NameLost { name, .. } = received {
+        tracing::warn!(
+            pid = %ctx.pid(), %name,
+            "a server runs on without its global name; handle the notice in `info`, or start it with `start_global` or `run_unique_server`"
+        );
+    }
+}
+
+/// The custom exit reason of a server that has lost its global name.
+const NAME_LOST: &str = "global name lost";

@@ -1,0 +1,86 @@
+//! The ways to start a child.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use regatta_proto::id::{Name, Pid};
+use regatta_proto::reason::ExitReason;
+
+use crate::actor::Context;
+use crate::server::{StartError, StartFailure, StartingServer, Wait, is_lost_name};
+
+pub(crate) type Starting<'a, E> = Pin<Box<dyn Future<Output = Result<Pid, E>> + Send + 'a>>;
+
+/// Starts the processes of one child, one after the other.
+pub(crate) trait Starter: Send + Sync {
+    /// Starts a process that is linked to `supervisor`.
+    fn start<'a>(&'a mut self, supervisor: &'a Context) -> Starting<'a, StartFailure>;
+
+    /// Whether a restart after this end of the latest process counts towards the supervisor's intensity.
+    fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool;
+
+    fn boxed_clone(&self) -> Box<dyn Starter>;
+}
+
+impl Clone for Box<dyn Starter> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
+/// A child that a function starts.
+#[derive(Clone)]
+pub(super) struct FnStarter(pub(super) Arc<StartFn>);
+
+type StartFn = dyn Fn(&Context) -> Starting<'_, StartError> + Send + Sync;
+
+impl Starter for FnStarter {
+    fn start<'a>(&'a mut self, supervisor: &'a Context) -> Starting<'a, StartFailure> {
+        Box::pin(async { Ok((self.0)(supervisor).await?) })
+    }
+
+    fn has_failed(&self, _: &ExitReason, _: &Context) -> bool {
+        true
+    }
+
+    fn boxed_clone(&self) -> Box<dyn Starter> {
+        Box::new(self.clone())
+    }
+}
+
+/// A server that runs while it has a global name, and otherwise waits for the name.
+#[derive(Clone)]
+pub(super) struct GlobalStarter {
+    pub(super) name: String,
+    pub(super) launch: Arc<dyn Fn(&Context) -> StartingServer + Send + Sync>,
+    /// The process that had the name at the last attempt.
+    pub(super) holder: Option<Pid>,
+}
+
+impl Starter for GlobalStarter {
+    fn start<'a>(&'a mut self, supervisor: &'a Context) -> Starting<'a, StartFailure> {
+        Box::pin(async {
+            // While the same process has the name, waiting costs neither a process nor a round trip.
+            let name = Name::new(&self.name).map_err(|_| StartError::BadName)?;
+            if let Some(by) = supervisor.runtime().whereis_global(&name).filter(|by| Some(*by) == self.holder)
+            {
+                return Err(StartFailure { error: StartError::Taken { by }, wait: Wait::Unbounded });
+            }
+
+            let started = (self.launch)(supervisor).started().await;
+            if let Err(StartFailure { error: StartError::Taken { by }, .. }) = started {
+                self.holder = Some(by);
+            }
+            started
+        })
+    }
+
+    fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool {
+        !is_lost_name(reason) && !supervisor.runtime().remote().is_some_and(|node| node.is_leaving())
+    }
+
+    fn boxed_clone(&self) -> Box<dyn Starter> {
+        Box::new(self.clone())
+    }
+}

@@ -1,0 +1,76 @@
+//! What holds when a spawn has returned, on another node and on the caller's own.
+
+use regatta::SpawnRemote;
+use regatta::prelude::*;
+
+use super::world::{Naming, Worker, each_setting};
+
+#[test]
+fn the_link_and_the_monitor_of_a_child_that_ends_in_its_factory_fire_once_with_its_reason() {
+    each_setting(|mut caller| async move {
+        caller.ctx.trap_exit(true);
+        for node in [&caller.a, &caller.b] {
+            node.register_spawnable(&caller.name, |runtime, _| {
+                let body =
+                    |_| -> std::future::Ready<()> { std::panic::resume_unwind(Box::new("bad arguments")) };
+                runtime.spawn(body).pid()
+            });
+            let register = Some(caller.name.clone());
+            let options = SpawnRemote { link: true, monitor: true, register, ..SpawnRemote::default() };
+            let child = caller.a.spawn_remote_with(node.name(), &caller.name, Vec::new(), options).await;
+            let child = child.expect("it is spawned");
+
+            // The later monitor shows that nothing else comes.
+            let later = caller.ctx.monitor(child.pid);
+            let reason = ExitReason::Panic("bad arguments".into());
+            assert_eq!(caller.ctx.recv().await.exit(), Some((child.pid, reason.clone())));
+            assert_eq!(
+                caller.ctx.recv().await.down(),
+                Some((child.monitor.expect("as asked"), child.pid, reason))
+            );
+            assert_eq!(caller.ctx.recv().await.down(), Some((later, child.pid, ExitReason::NoProc)));
+        }
+    });
+}
+
+#[test]
+fn the_name_of_a_spawn_resolves_at_once_and_is_free_on_any_node_after_the_down() {
+    each_setting(|mut caller| async move {
+        for node in [&caller.a, &caller.b, &caller.c] {
+            caller.worker(node, Naming::Local).offer();
+        }
+        // A name of its own for each pair, which both nodes know before its first holder ends.
+        for (from, to) in [("a", "b"), ("b", "c"), ("c", "a"), ("b", "b"), ("a", "a")] {
+            let name = format!("{}/{from}{to}", caller.name);
+            for place in [from, to] {
+                let options = SpawnRemote { register: Some(name.clone()), ..SpawnRemote::default() };
+                let child = caller.a.spawn_remote_with(place, &caller.name, Vec::new(), options).await;
+                let child = child.expect("the name is free").pid;
+                assert_eq!(caller.a.whereis_global_pid(&name), Some(child));
+
+                let by_local_name = ServerRef::<Worker>::on(place, &caller.name).expect("names");
+                assert_eq!(caller.ctx.call(&by_local_name, ()).await, Ok(()));
+                for node in [&caller.b, &caller.c] {
+                    node.settled(|node| node.whereis_global_pid(&name) == Some(child)).await;
+                }
+                caller.kill(child).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn on_the_own_node_only_a_supervisor_becomes_the_parent() {
+    each_setting(|mut caller| async move {
+        caller.worker(&caller.a, Naming::Registered).offer();
+        let runtime = caller.a.runtime().clone();
+        let parent = |pid| runtime.process_info(pid).expect("it runs").parent;
+
+        let spawned = caller.a.spawn_remote("a", &caller.name, Vec::new()).await.expect("it is spawned");
+        assert_eq!(parent(spawned), None);
+        caller.kill(spawned).await;
+
+        let supervisor = caller.supervise(0, caller.remote_child(&["a"])).await;
+        assert_eq!(parent(caller.child(&supervisor).await.expect("it runs")), supervisor.pid());
+    });
+}

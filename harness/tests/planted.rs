@@ -64,8 +64,15 @@ const DETECTED_BY: &[(Bug, &str, u64)] = &[
     (Bug::PathQueueFilled, "busy/slow-peer", 1),
     (Bug::HandshakeIgnored, "smoke/two-nodes", 1),
 ];
-/// Only `explore` finds these.
-const WITHOUT_SCENARIO: [Bug; 2] = [Bug::AckOfAnother, Bug::OldestKept];
+/// Only the model finds these.
+const WITHOUT_SCENARIO: [Bug; 6] = [
+    Bug::AckOfAnother,
+    Bug::OldestKept,
+    Bug::NameOutlivesProcess,
+    Bug::DownBeforeWithdrawal,
+    Bug::DownBeforeReply,
+    Bug::ImpatientSupervisor,
+];
 /// Only a scenario finds these.
 const MISSED_BY_EXPLORE: [&str; 2] = ["clock-set-back", "damaged-is-reported"];
 

@@ -14,10 +14,12 @@
 //! assert!(behaviours.vocabulary().checkers.contains("semantics"));
 //! ```
 
+mod checks;
 mod client;
 mod dice;
 mod drills;
 mod facts;
+mod patterns;
 mod rules;
 mod swarm;
 #[cfg(test)]

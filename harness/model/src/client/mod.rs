@@ -7,6 +7,7 @@
 mod flood;
 mod messages;
 mod names;
+mod patterns;
 mod payload;
 mod player;
 mod role;

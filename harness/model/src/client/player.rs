@@ -13,6 +13,9 @@ use super::{names, payload};
 use crate::drills;
 use crate::trace::{Act, Answer, DrillName, Ending, Failure, OpId, Target};
 
+/// How long a node outlives its runtime: long enough for a supervisor elsewhere to try a restart there.
+const WITHOUT_RUNTIME: Duration = Duration::from_millis(300);
+
 pub(super) struct Player {
     pub(super) stage: Stage,
     pub(super) context: Context,
@@ -47,7 +50,8 @@ impl Player {
     /// The body. Acts come before the mailbox, so that they meet entries that are still unread.
     pub(super) async fn play(mut self, mut acts: mpsc::UnboundedReceiver<Act>) -> ExitReason {
         loop {
-            let ignores_until = self.ignores_until;
+            // A sleep until a time in the past may still last until the timer's next tick.
+            let ignores_until = self.ignores_until.filter(|until| *until > Instant::now());
             tokio::select! {
                 biased;
                 Some(act) = acts.recv() => {
@@ -97,6 +101,7 @@ impl Player {
             | Act::RestartChild { .. }
             | Act::DeleteChild { .. } => self.supervise(act).await,
             Act::Drill { of, seed } => self.drill(act, *of, *seed),
+            Act::Combine(combination) => self.combine(act, combination),
             Act::Connect { .. } | Act::List { .. } | Act::Leave { .. } => self.use_node(act).await,
             Act::Register { .. }
             | Act::Unregister { .. }
@@ -213,13 +218,18 @@ impl Player {
                 let listed = node.remote_pids(&other).await;
                 stage.finish(op, listed.map_or_else(|error| failed(&error), Answer::Pids));
             }
-            Act::Leave { timeout_ms } => {
+            Act::Leave { timeout_ms, runtime_first } => {
                 stage.begin_leaving();
                 let op = stage.begin(me, act, None);
                 let stage = stage.clone();
                 let deadline = timeout_ms.map(Duration::from_millis);
-                // In a process of its own, which no signal ends.
-                self.context.runtime().spawn(move |_| async move {
+                let runtime_first = *runtime_first;
+                // In a task, which neither a signal nor the end of the runtime stops.
+                tokio::spawn(async move {
+                    if runtime_first {
+                        node.runtime().shutdown_timeout(WITHOUT_RUNTIME).await;
+                        sleep(WITHOUT_RUNTIME).await;
+                    }
                     match deadline {
                         Some(deadline) => drop(node.leave(deadline).await),
                         None => node.shutdown(),

@@ -75,7 +75,7 @@ const fn factory_name(factory: Factory) -> &'static str {
 
 impl Player {
     pub(super) async fn spawn(&mut self, act: &Act, spawn: &Spawn) {
-        let (Some(node), Some(on)) = (self.stage.node(), self.stage.other_node_of(&spawn.on)) else { return };
+        let (Some(node), Some(on)) = (self.stage.node(), self.stage.node_of(&spawn.on)) else { return };
         let options = SpawnRemote {
             link: spawn.link,
             monitor: spawn.monitor,
@@ -99,15 +99,29 @@ impl Player {
 
     pub(super) async fn place(&mut self, act: &Act, roles: &[String]) {
         let Some(node) = self.stage.node() else { return };
-        let places: Vec<String> = roles.iter().filter_map(|role| self.stage.other_node_of(role)).collect();
+        let places: Vec<String> = roles.iter().filter_map(|role| self.stage.node_of(role)).collect();
         let Some(first) = places.first() else { return };
 
         let op = self.stage.begin(self.context.pid(), act, Some(Target::Node(first.clone())));
         let order = Order { parent: self.role.clone(), kind: Kind::Placed(op), name: None };
         let child = node.remote_child("placed", places, factory_name(Factory::Player), order.bytes());
-        let spec =
-            SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, Duration::from_millis(1)).child(child);
+        // No act ends this child, so its supervisor needs no restart.
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(0, Duration::from_secs(5)).child(child);
         let started = self.context.runtime().start::<Supervisor>(spec).await;
         self.stage.finish(op, Answer::Flag(started.is_ok()));
+
+        let stage = self.stage.clone();
+        let supervisor = started.ok().and_then(|server| node.runtime().process(server.pid()?));
+        node.runtime().spawn(move |_| async move {
+            if let Some(supervisor) = supervisor {
+                supervisor.join().await;
+            }
+            if stage.is_running() {
+                stage.wrong(
+                    "a supervisor outlives the nodes of its child",
+                    format!("that of operation {op} ended"),
+                );
+            }
+        });
     }
 }

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::flood::Floods;
 use super::{spawn, witness};
+use crate::patterns::{self, Notes};
 use crate::trace::{Act, Answer, Entry, KIND, Kind, Mailbox, OpId, Record, Target, Via};
 
 /// A process's access to the run.
@@ -66,6 +67,7 @@ impl Stage {
         stage.record(&Record::Started { node: node.runtime().node_pid(), name: node.name().to_owned() });
         witness::start(&stage, &node, to_join);
         spawn::register_factories(&stage, &node);
+        patterns::register_factory_later(&node, stage.notes());
         Some(stage)
     }
 
@@ -78,6 +80,15 @@ impl Stage {
 
     pub(super) fn floods(&self) -> Arc<Floods> {
         self.setup.shared()
+    }
+
+    pub(super) fn notes(&self) -> Arc<Notes> {
+        self.setup.shared()
+    }
+
+    /// Lets a file wait until this node is in a state.
+    pub(super) fn report_state(&self, state: &str, holds: bool) {
+        self.setup.report_state(state, holds);
     }
 
     pub(super) fn record(&self, record: &Record) {
@@ -163,10 +174,14 @@ impl Stage {
         }
     }
 
-    /// The name of a role's node, unless that is this one.
+    /// The name of a role's node.
+    pub(super) fn node_of(&self, role: &str) -> Option<String> {
+        Some(self.directory.lock().roles.get(role)?.node.clone())
+    }
+
+    /// The same, unless that is this node.
     pub(super) fn other_node_of(&self, role: &str) -> Option<String> {
-        let node = self.directory.lock().roles.get(role)?.node.clone();
-        (node != self.setup.node).then_some(node)
+        self.node_of(role).filter(|node| *node != self.setup.node)
     }
 
     pub(super) fn address_of(&self, node: &str) -> Option<SocketAddr> {
@@ -176,6 +191,11 @@ impl Stage {
     /// From now on, the processes of this node begin no operation.
     pub(super) fn begin_leaving(&self) {
         self.here.is_leaving.store(true, Relaxed);
+    }
+
+    /// Whether the node has neither ended nor begun to.
+    pub(super) fn is_running(&self) -> bool {
+        !self.is_leaving() && self.node().is_some()
     }
 
     pub(super) fn is_leaving(&self) -> bool {

@@ -95,6 +95,7 @@ async fn record_sights(stage: Stage, mut context: Context, mut changes: watch::R
         names.extend(node.global_names().into_iter().map(|(name, _)| name));
         let mut now = look(&node, &told);
         now.push(misnamed(&node, &names));
+        now.push(Sight::PatternLeases(stage.notes().leases(node.id().incarnation)));
         for sight in now.iter().filter(|sight| !before.contains(*sight)) {
             stage.record(&Record::Saw { node: node.runtime().node_pid(), sight: sight.clone() });
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use regatta::{Context, Pid, Received};
 
-use super::support::{Mismatch, drain, expect, settle};
+use crate::checks::{Mismatch, drain, expect, settle};
 use crate::dice::Dice;
 
 const OPERATIONS: usize = 20;

@@ -6,7 +6,7 @@ use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::{Context, Received};
 use tokio::sync::oneshot;
 
-use super::support::{Mismatch, expect, number_of};
+use crate::checks::{Mismatch, expect, number_of};
 use crate::dice::Dice;
 
 const OPERATIONS: u8 = 60;

@@ -8,7 +8,6 @@ mod groups;
 mod mailbox;
 mod server;
 mod supervisor;
-mod support;
 mod timers;
 
 use std::pin::Pin;
@@ -17,9 +16,9 @@ use std::time::Duration;
 use regatta::Context;
 use tokio::time::sleep;
 
+use crate::checks::{Checked, expect};
 use crate::dice::Dice;
 use crate::trace::Drill;
-use support::Checked;
 
 /// A drill that has not ended after so many seconds waits for something that never comes.
 const SECONDS_MAX: u32 = 20;
@@ -46,7 +45,7 @@ pub(crate) async fn run(drill: Drill, seed: u64, context: Context) -> Checked {
     tokio::select! {
         biased;
         result = drilling => result,
-        () = patience => support::expect("its end", false, true),
+        () = patience => expect("its end", false, true),
     }
 }
 

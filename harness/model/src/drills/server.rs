@@ -7,7 +7,7 @@ use regatta::server::{ServerOptions, StartError};
 use regatta::{Context, ExitReason, Next, Received, ReplyTo, Server, ServerRef};
 use serde::{Deserialize, Serialize};
 
-use super::support::{Mismatch, drain, expect, panic_as_asked, settle};
+use crate::checks::{Mismatch, drain, expect, panic_as_asked, settle};
 use crate::dice::Dice;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,8 +79,9 @@ pub(super) async fn run(mut dice: Dice, mut context: Context) -> Result<(), Mism
         exits.extend(server.pid().map(|from| Received::Exit { from, reason }));
     }
 
-    settle().await;
     expect("the owner of the name in the end", runtime.whereis(&name), owner)?;
+    // An exit that should not come needs the time to show.
+    settle().await;
     expect("what the parent receives", drain(&mut context).await, exits)
 }
 

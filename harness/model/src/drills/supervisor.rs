@@ -9,7 +9,7 @@ use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{Context, ExitReason, Pid, Runtime, ServerRef};
 use tokio::time::sleep;
 
-use super::support::{Mismatch, expect, settle};
+use crate::checks::{Mismatch, expect, settle};
 use crate::dice::Dice;
 
 /// Longer than a run, so that every restart counts.

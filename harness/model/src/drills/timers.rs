@@ -5,7 +5,7 @@ use std::time::Duration;
 use regatta::Context;
 use tokio::time::sleep;
 
-use super::support::{Mismatch, drain, expect, number_of, settle};
+use crate::checks::{Mismatch, drain, expect, number_of, settle};
 use crate::dice::Dice;
 
 const DELAYS_MS: &[u64] = &[2, 4, 6];

@@ -26,6 +26,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) carried: BTreeMap<OpId, Vec<u64>>,
     /// What the client itself has found.
     pub(crate) wrong: Vec<Violation>,
+    /// The same for promises that need calm, each with the time in which a fault would explain it.
+    pub(crate) wrong_if_calm: Vec<(Span, Violation)>,
     pub(super) network: Network,
 }
 
@@ -39,6 +41,7 @@ impl<'a> Facts<'a> {
             ops: Vec::new(),
             carried: BTreeMap::new(),
             wrong: Vec::new(),
+            wrong_if_calm: Vec::new(),
             network: Network::of(run),
         };
 
@@ -102,6 +105,10 @@ impl<'a> Facts<'a> {
                 op.answer = Some(answer);
             }
             Record::Carried { op, bytes } => drop(self.carried.insert(op, bytes)),
+            Record::WrongIfCalm { op, rule, details } => {
+                let span = Span::new(self.op(op)?.span.from, at);
+                self.wrong_if_calm.push((span, Violation::new(rule, format!("at {}, {details}", shown(at)))));
+            }
             Record::Wrong { rule, details } => {
                 self.wrong.push(Violation::new(rule, format!("at {}, {details}", shown(at))));
             }

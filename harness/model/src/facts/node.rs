@@ -35,6 +35,7 @@ pub(crate) struct Node<'a> {
     pub(crate) ready: Timeline<bool>,
     pub(crate) counters: Timeline<Counters>,
     pub(crate) leases_lost: u64,
+    pub(crate) pattern_leases: u64,
     pub(crate) meters: Vec<(Time, Meter)>,
 }
 
@@ -77,6 +78,7 @@ impl<'a> Node<'a> {
             ready: Timeline::default(),
             counters: Timeline::default(),
             leases_lost: 0,
+            pattern_leases: 0,
             meters: Vec::new(),
         }
     }
@@ -103,6 +105,7 @@ impl<'a> Node<'a> {
             Sight::View(view) => self.view.set(at, view),
             Sight::Counters(counters) => self.counters.set(at, counters),
             Sight::LeasesLost(count) => self.leases_lost = count,
+            Sight::PatternLeases(count) => self.pattern_leases = count,
             Sight::Meters(meters) => self.meters.extend(meters.into_iter().map(|meter| (at, meter))),
             Sight::Ready(is_ready) => self.ready.set(at, is_ready),
         }

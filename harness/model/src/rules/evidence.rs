@@ -88,7 +88,7 @@ fn check_leases(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
         _ => 0,
     });
 
-    let possible = notices.count() as u64..=leases.sum();
+    let possible = notices.count() as u64..=leases.sum::<u64>() + node.pattern_leases;
     if !possible.contains(&node.leases_lost) {
         verdict.broken(
             Rule::Counters,

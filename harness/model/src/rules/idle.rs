@@ -64,6 +64,7 @@ fn is_at_rest(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, span: Span) -
         Act::Confirm { .. }
         | Act::Stand { .. }
         | Act::Place { .. }
+        | Act::Combine(_)
         | Act::Timer { .. }
         | Act::Drill { .. } => true,
         _ => op.span.overlaps(lately),

@@ -42,7 +42,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
 fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
     let soon = leave.span.from + MS;
     let mut listed = node.groups.at(soon).into_iter().flat_map(|groups| &groups.listed);
-    if matches!(leave.act, Act::Leave { timeout_ms: Some(100..) })
+    if matches!(leave.act, Act::Leave { timeout_ms: Some(100..), .. })
         && listed.any(|(_, pid)| pid.incarnation() == node.id)
     {
         verdict.broken(
@@ -54,13 +54,18 @@ fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
 
 /// It stays for the notice, and no longer than it has work.
 fn check_duration(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
-    let Act::Leave { timeout_ms: Some(timeout_ms) } = leave.act else { return };
+    let Act::Leave { timeout_ms: Some(timeout_ms), .. } = leave.act else { return };
     let is_early = leave.span.length() / MS + 1 < timeout_ms.min(NOTICE / MS);
 
     // These leave work that the trace does not show.
     let lingers = |op: &Op| match op.act {
         Act::Call { .. } => !op.has_succeeded() || op.span.until > leave.span.from,
-        Act::Drill { .. } | Act::Flood(_) | Act::Supervise(_) | Act::Place { .. } | Act::Stand { .. } => true,
+        Act::Drill { .. }
+        | Act::Combine(_)
+        | Act::Flood(_)
+        | Act::Supervise(_)
+        | Act::Place { .. }
+        | Act::Stand { .. } => true,
         _ => false,
     };
     let noticed = leave.span.from + NOTICE;
@@ -80,7 +85,7 @@ fn check_duration(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut 
 }
 
 fn check_refusals(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
-    let Act::Leave { timeout_ms: Some(timeout_ms) } = leave.act else { return };
+    let Act::Leave { timeout_ms: Some(timeout_ms), .. } = leave.act else { return };
     let noticed = leave.span.from + NOTICE.min(timeout_ms.saturating_mul(MS));
     let processes = || facts.processes.values().filter(|it| it.pid.incarnation() == node.id);
     // It takes calls until these have ended.
@@ -177,7 +182,7 @@ fn is_on_last_connection(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &
 
 /// Whether it has handed all work over before its deadline.
 const fn is_complete(leave: &Op) -> bool {
-    matches!(leave.act, Act::Leave { timeout_ms: Some(ms) } if leave.span.length() / MS + 1 < ms)
+    matches!(leave.act, Act::Leave { timeout_ms: Some(ms), .. } if leave.span.length() / MS + 1 < ms)
 }
 
 fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {

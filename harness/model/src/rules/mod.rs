@@ -26,6 +26,7 @@ mod moved;
 mod names;
 mod news;
 mod order;
+mod patterns;
 mod readiness;
 mod results;
 mod rule;
@@ -74,6 +75,7 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         groups::check,
         spawns::check,
         supervisors::check,
+        patterns::check,
     ];
     for part in parts {
         part(&facts, &mut verdict);

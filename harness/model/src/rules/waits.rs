@@ -37,7 +37,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         {
             verdict.broken(Rule::Deadline, format!("{}, which is early", facts.describe_result(op)));
         }
-        if let Act::Leave { timeout_ms } = op.act {
+        if let Act::Leave { timeout_ms, .. } = op.act {
             // A shutdown gives unique processes 5 s.
             let due = here.after(op.span.from + timeout_ms.unwrap_or(5_000).min(NEVER / MS) * MS, SECOND);
             if due < op.span.until.min(here.killed.unwrap_or(facts.end)) {

@@ -218,7 +218,7 @@ impl Acts {
                 Act::Drill { of: DrillName::Current(dice.pick(Drill::ALL)), seed: dice.within(0..=999_999) }
             }
 
-            (Topic::Nodes, 0) if dice.happens(0.5) => Act::Leave { timeout_ms },
+            (Topic::Nodes, 0) if dice.happens(0.5) => Act::Leave { timeout_ms, runtime_first: false },
             (Topic::Nodes, 0..=6) => Act::Connect { to },
             (Topic::Nodes, _) => Act::List { to },
         }

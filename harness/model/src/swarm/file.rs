@@ -5,7 +5,7 @@
 //! true.
 //!
 //! Some bursts consist of one long fault instead, a *siege*. Files about global names and groups have more sieges and
-//! more nodes.
+//! more nodes. A file with patterns begins some with each burst, and has a last part of its own for them.
 
 use std::ops::RangeInclusive;
 
@@ -14,6 +14,7 @@ use super::cluster::{Cluster, Paths};
 use super::faults::{self, Faults};
 use super::floods::{self, Floods};
 use super::inline::inline;
+use super::patterns::Patterns;
 use super::topics::Topic;
 use crate::dice::Dice;
 use crate::trace::{Act, Conflict, FLOOD_SETTLES_MS};
@@ -47,6 +48,8 @@ pub(crate) fn write(seed: u64) -> String {
     );
 
     let mut file = File { dice, cluster: &cluster, acts, faults, text, now_ms: 0 };
+    // Beside floods, the model checks delays closely, and so must know of all traffic.
+    let mut patterns = Patterns::draw(seed).filter(|_| floods.is_none());
     file.start();
     if let Some(floods) = floods {
         file.rush(floods);
@@ -55,6 +58,9 @@ pub(crate) fn write(seed: u64) -> String {
         if cluster.is_local { 0.0 } else { file.dice.pick(&[0.0, 0.01, 0.02, 0.03, 0.05, 0.08]) };
     let siege_chance = if file.acts.topics.need_agreement() { 0.4 } else { 0.1 };
     for _ in 0..file.dice.pick(&[1, 1, 2, 3]) {
+        if let Some(patterns) = &mut patterns {
+            file.combine(patterns);
+        }
         if !cluster.is_local && file.dice.happens(siege_chance) {
             file.siege();
         } else {
@@ -65,6 +71,9 @@ pub(crate) fn write(seed: u64) -> String {
         (1..=3).for_each(|number| file.contest(&format!("prize-{number}")));
     }
     file.finish();
+    if let Some(patterns) = &mut patterns {
+        file.combine_across_a_restart(patterns);
+    }
     file.text
 }
 
@@ -143,6 +152,24 @@ impl File<'_> {
             self.act(&role.name, &Act::Claim { name: name.to_owned(), conflict });
             self.sleep(5);
         }
+    }
+
+    fn combine(&mut self, patterns: &mut Patterns) {
+        patterns.next(self.cluster).iter().for_each(|(role, act)| self.act(&role.name, act));
+    }
+
+    /// Patterns that begin in calm. The longer ones then meet a node that ends and starts again.
+    fn combine_across_a_restart(&mut self, patterns: &mut Patterns) {
+        self.combine(patterns);
+        self.sleep(1_500);
+
+        let (role, leave) = patterns.restart(self.cluster);
+        if let Some(leave) = leave {
+            self.act(&role.name, &leave);
+            self.sleep(1_500);
+        }
+        self.fault(&format!("crash = {:?}, hold = \"100ms\"", self.cluster.nodes[role.node]));
+        self.sleep(CALM_MS);
     }
 
     /// Floods, with small messages and a few other acts beside them. What is left of the backlogs meets the next burst.

@@ -22,6 +22,7 @@ mod faults;
 mod file;
 mod floods;
 mod inline;
+mod patterns;
 mod sequels;
 mod topics;
 

@@ -68,7 +68,7 @@ pub(super) fn draw(
 /// The node of either side leaves while the act is under way.
 pub(super) fn departure(dice: &mut Dice, (actor, other): (usize, usize)) -> Move {
     let timeout_ms = dice.pick(&[None, Some(100), Some(3_000), Some(3_000)]);
-    Move::Act(dice.pick(&[actor, other]), Act::Leave { timeout_ms })
+    Move::Act(dice.pick(&[actor, other]), Act::Leave { timeout_ms, runtime_first: false })
 }
 
 fn undoing(act: &Act) -> Option<Act> {

@@ -202,6 +202,8 @@ pub(crate) enum Act {
         seed: u64,
     },
 
+    Combine(Combination),
+
     /// Dials the node of a role.
     Connect {
         to: String,
@@ -214,6 +216,9 @@ pub(crate) enum Act {
     Leave {
         #[serde(default)]
         timeout_ms: Option<u64>,
+        /// Whether its runtime shuts down a moment earlier.
+        #[serde(default)]
+        runtime_first: bool,
     },
 }
 
@@ -297,6 +302,19 @@ pub(crate) struct Supervision {
     pub(crate) lingers: bool,
 }
 
+/// Processes that all follow a pattern at once, each with a name of its own.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Combination {
+    pub(crate) pattern: Pattern,
+    /// The roles whose nodes they use. The first is tried first.
+    pub(crate) on: Vec<String>,
+    pub(crate) callers: u8,
+    /// How often each repeats the pattern after the first time.
+    pub(crate) more: u8,
+    pub(crate) seed: u64,
+}
+
 /// Declares enums of words, as a file writes them.
 macro_rules! words {
     ($($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $word:ident),+ })+) => {$(
@@ -345,6 +363,7 @@ words! {
     Strategy { OneForOne, OneForAll, RestForOne }
     Restart { Permanent, Transient, Temporary }
     Drill { Mailbox, Timers, Server, Supervisor, Groups }
+    Pattern { Restart, StandBy, Spawn, RemoteChild, Contest }
 }
 
 impl Ending {

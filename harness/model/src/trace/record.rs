@@ -68,6 +68,12 @@ pub(crate) enum Record {
         rule: String,
         details: String,
     },
+    /// The same, unless a fault since the start of the operation explains it.
+    WrongIfCalm {
+        op: OpId,
+        rule: String,
+        details: String,
+    },
 }
 
 /// How a process came to be.
@@ -223,6 +229,8 @@ pub(crate) enum Sight {
     Ready(bool),
     Counters(Counters),
     LeasesLost(u64),
+    /// How many names were confirmed in patterns, whose steps the trace leaves out.
+    PatternLeases(u64),
     /// Every two seconds.
     Meters(Vec<Meter>),
     /// The global names whose local name belongs to another process than it should, or to none.

@@ -28,8 +28,8 @@ fn own_ids(swarm: &Swarm) -> Vec<&str> {
 fn every_shipped_scenario_takes_added_faults() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     for (seed, file) in (0..).zip(discover([folder]).expect("scenarios")) {
-        // These need behaviours of the command.
-        if file.parent().is_some_and(|folder| folder.ends_with("reported/explored")) {
+        // The folders in `reported` need behaviours of the command.
+        if file.parent().and_then(Path::parent).is_some_and(|folder| folder.ends_with("reported")) {
             continue;
         }
         let cells = load(&file, &Vocabulary::default()).unwrap_or_else(|problems| panic!("{problems}"));

@@ -20,7 +20,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     let memberships = memberships(facts);
     for op in facts.ops.iter().filter(|op| op.span.until < facts.actor(op).life.until) {
         let is_member = |group| {
-            let before = Span::at(op.span.from - 1);
+            let before = Span::at(op.span.from.saturating_sub(1));
             memberships
                 .iter()
                 .any(|it| it.group == group && it.pid == op.by && it.count > 0 && it.span.covers(before))

@@ -27,7 +27,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         check_refusals(facts, node, leave, verdict);
         let is_close = |peer: &&Node<'_>| {
             peer.id != node.id
-                && facts.is_steady(node, peer, Span::at(node.just_before(leave.span.from) - MS))
+                && facts.is_steady(node, peer, Span::at(node.just_before(leave.span.from).saturating_sub(MS)))
                 && facts.is_unhindered(node, peer, Span::new(leave.span.from, leave.span.until + GOODBYE))
                 && peer.life.until > leave.span.until + SECOND
                 && 4 * facts.round_trip() < GOODBYE
@@ -173,7 +173,7 @@ fn check_calls(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, 
 
 /// Whether an operation used the connection that the node had when it began to leave.
 fn is_on_last_connection(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, op: &Op) -> bool {
-    let before = node.just_before(leave.span.from) - MS;
+    let before = node.just_before(leave.span.from).saturating_sub(MS);
     let has_lost_one = [(node, peer), (peer, node)]
         .iter()
         .any(|(here, there)| here.connections_to(there.id).any(|it| it.until < before));

@@ -51,7 +51,7 @@ pub(super) enum Naming {
     All,
 }
 
-/// What a factory is told.
+/// The arguments of the factory.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Order {
     pub(super) name: String,

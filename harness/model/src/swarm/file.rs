@@ -5,7 +5,7 @@
 //! true.
 //!
 //! Some bursts consist of one long fault instead, a *siege*. Files about global names and groups have more sieges and
-//! more nodes. A file with patterns begins some with each burst, and has a last part of its own for them.
+//! more nodes. A file with patterns begins some with each burst, and ends with a separate part for them.
 
 use std::ops::RangeInclusive;
 

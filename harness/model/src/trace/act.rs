@@ -302,7 +302,7 @@ pub(crate) struct Supervision {
     pub(crate) lingers: bool,
 }
 
-/// Processes that all follow a pattern at once, each with a name of its own.
+/// Processes that all follow a pattern at once, each with a different name.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Combination {

@@ -39,7 +39,7 @@ fn the_name_of_a_spawn_resolves_at_once_and_is_free_on_any_node_after_the_down()
         for node in [&caller.a, &caller.b, &caller.c] {
             caller.worker(node, Naming::Local).offer();
         }
-        // A name of its own for each pair, which both nodes know before its first holder ends.
+        // Each pair has a different name, which both nodes know before its first holder ends.
         for (from, to) in [("a", "b"), ("b", "c"), ("c", "a"), ("b", "b"), ("a", "a")] {
             let name = format!("{}/{from}{to}", caller.name);
             for place in [from, to] {

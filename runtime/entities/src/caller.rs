@@ -113,9 +113,9 @@ impl<E: Entity> Entities<E> {
         })
     }
 
-    /// Has an entity store its state in the current version.
-    pub(crate) async fn migrate(&self, key: &str) -> Result<(), EntityError> {
-        let mut sending = Sending { purpose: Purpose::Migrate(E::VERSION), ..self.router.prepare(key, &())? };
+    /// Has an entity store its state in this version, or in a later one.
+    pub(crate) async fn migrate(&self, key: &str, version: u32) -> Result<(), EntityError> {
+        let mut sending = Sending { purpose: Purpose::Migrate(version), ..self.router.prepare(key, &())? };
         self.router.send(key, &mut sending, self.timeout).await.map(drop)
     }
 

@@ -135,7 +135,11 @@ pub trait Entity: Message + Default {
     /// #   async fn call(&mut self, (): (), _: &mut EntityContext<'_>) {}
     ///
     ///     fn migrate(stored: StoredState<'_>) -> Result<Self, regatta::server::CodecError> {
-    ///         Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros })
+    ///         match stored.version() {
+    ///             1 => Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros }),
+    ///             // Once `VERSION` is raised again, this method also gets the states of version 2.
+    ///             _ => stored.decode(),
+    ///         }
     ///     }
     /// }
     /// ```

@@ -55,14 +55,24 @@ impl<E: Entity> Entities<E> {
     }
 
     /// Has every entity with state of an earlier [version](Entity::VERSION) store it in the current one, and returns their
-    /// number. Call it once all hosts run this build, which must not have [`Entity::to_previous_version`]. After
-    /// that, [`Entity::migrate`] can forget those versions.
+    /// number. Call it once all hosts run this build. After that, [`Entity::migrate`] can forget those versions.
+    ///
+    /// A build with [`Entity::to_previous_version`] still writes the previous version. It migrates only the states that are older
+    /// than that, and logs a warning, because `migrate` must go on reading the previous version.
     ///
     /// The entities go on taking calls. If this fails or is dropped, it can be called again.
     ///
     /// # Errors
     /// [`QueryError::Entity`] counts the entities that cannot be migrated, and names the first. All others were migrated.
     pub async fn migrate_all(&self) -> Result<u64, QueryError> {
+        let version = oldest_written::<E>();
+        if version < E::VERSION {
+            tracing::warn!(
+                kind = E::KIND,
+                "`migrate_all` leaves states in version {version}, because this build has `to_previous_version`"
+            );
+        }
+
         let mut client = QueryClient::of(self);
         let mut migrated = 0;
         let mut failed = 0_u64;
@@ -71,10 +81,10 @@ impl<E: Entity> Entities<E> {
         let mut next = Some(String::new());
         while let Some(after) = next {
             let mut page = page(&mut client, &after, MIGRATIONS_MAX).await?;
-            page.states.retain(|(_, state)| !state.as_ref().is_ok_and(|state| state.version >= E::VERSION));
+            page.states.retain(|(_, state)| !state.as_ref().is_ok_and(|state| state.version >= version));
             next = page.next;
 
-            for result in join_all(page.states.iter().map(|(key, _)| self.migrate(key))).await {
+            for result in join_all(page.states.iter().map(|(key, _)| self.migrate(key, version))).await {
                 match result.map_err(|error| error.cause) {
                     Ok(()) => migrated += 1,
                     Err(Cause::Failed(reason)) => {
@@ -94,6 +104,12 @@ impl<E: Entity> Entities<E> {
             None => Ok(migrated),
         }
     }
+}
+
+/// The oldest version in which this build stores a state.
+fn oldest_written<E: Entity>() -> u32 {
+    let is_preparing = E::default().to_previous_version().is_some();
+    if is_preparing { E::VERSION.saturating_sub(1) } else { E::VERSION }
 }
 
 async fn page(client: &mut QueryClient, after: &str, max: u32) -> Result<StatePage, QueryError> {

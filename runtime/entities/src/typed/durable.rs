@@ -50,7 +50,11 @@ pub trait Durable: Handlers + Message + Default {
     ///     type Event = Never;
     ///
     ///     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-    ///         Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros })
+    ///         match stored.version() {
+    ///             1 => Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros }),
+    ///             // Once `VERSION` is raised again, this method also gets the states of version 2.
+    ///             _ => stored.decode(),
+    ///         }
     ///     }
     /// }
     /// # fn main() {}
@@ -94,7 +98,7 @@ pub trait Durable: Handlers + Message + Default {
     /// ```
     ///
     /// After each handler, the host checks that [`migrate`](Self::migrate) turns the value back into the same state, apart from the
-    /// order of its lists and maps. If it does not, the host stores the current version, and reports that in the log and in `check`.
+    /// order of its hash tables and heaps. If it does not, the host stores the current version, and reports that in the log and in `check`.
     ///
     /// In the repository, `docs/VERSIONS.md` has the steps for other changes, and for messages and events.
     fn to_previous_version(&self) -> Option<impl Serialize> {

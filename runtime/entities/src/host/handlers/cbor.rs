@@ -19,18 +19,6 @@ impl<'a> Item<'a> {
         Self::take(&mut bytes)
     }
 
-    /// Sorts all lists too, because a hash set is encoded as a list in any order.
-    pub(super) fn unordered(self) -> Self {
-        match self {
-            Self::Tagged(tag, item) => Self::Tagged(tag, Box::new(item.unordered())),
-            Self::List(items) => Self::List(sorted(items.into_iter().map(Self::unordered).collect())),
-            Self::Map(entries) => {
-                Self::Map(entries.into_iter().map(|(key, value)| (key, value.unordered())).collect())
-            }
-            plain => plain,
-        }
-    }
-
     /// Whether it is `null`, `false`, zero or empty, or is a struct with only such fields.
     pub(super) fn is_blank(&self) -> bool {
         match self {

@@ -3,6 +3,7 @@
 pub(crate) mod activation;
 mod cbor;
 pub(crate) mod delivery;
+mod digest;
 mod discards;
 pub(crate) mod failure;
 mod known_ids;
@@ -11,5 +12,6 @@ pub(crate) mod once;
 pub(crate) mod outputs;
 pub(crate) mod recording;
 pub(crate) mod same_request;
+mod same_state;
 pub(crate) mod timers;
 mod versions;

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::cbor::Item;
 use super::failure::shortened;
+use super::same_state::is_same_state;
 use crate::entity::{Entity, StoredState};
 use crate::host::health::findings::Concern;
 use crate::host::terms::job::ActiveEntity;
@@ -81,11 +82,12 @@ fn checked<E: Entity>(
     let again = E::migrate(StoredState { version, bytes: &bytes })
         .and_then(|state| Codec::Cbor.encode(&state))
         .map_err(|error| format!("`migrate` cannot read: {error}"))?;
-    let unordered = |bytes| Item::of(bytes).map(Item::unordered);
-    if again == current || unordered(&again) == unordered(current) {
+    if is_same_state::<E>(current, &again) {
         Ok(bytes)
     } else {
-        Err("`migrate` turns into another state".to_owned())
+        Err(format!(
+            "`migrate` turns into another state; if `migrate` misreads version {version}, mend that at once"
+        ))
     }
 }
 

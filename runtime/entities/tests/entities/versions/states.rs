@@ -1,6 +1,6 @@
 //! In which version a state is stored, and what is said when a value would be lost.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use regatta::server::CodecError;
 use regatta_entities::typed::{Client, Durable, Never, Service, handlers};
@@ -25,7 +25,8 @@ fn the_first_release_stores_the_previous_version_unless_that_would_lose_a_value(
             prepared::pay(&client, "payer", to, sums).await.expect("a reply");
             until(async || prepared::show(&client, to).await == Ok(sums)).await;
         }
-        let refusal = client.kind::<prepared::Account>().migrate_all().await.expect_err("it would be undone");
+        let refusal =
+            client.kind::<using::Account>().migrate_all().await.expect_err("the host would undo it");
         assert!(refusal.to_string().contains("deploy a build without `to_previous_version`"), "{refusal}");
 
         // Without the projection, which could not be built from all states.
@@ -60,7 +61,11 @@ impl Durable for Price {
     type Event = Never;
 
     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-        Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros })
+        match stored.version() {
+            1 => Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros }),
+            // Once `VERSION` is raised again, this method also gets the states of version 2.
+            _ => stored.decode(),
+        }
     }
 
     fn to_previous_version(&self) -> Option<impl Serialize> {
@@ -173,6 +178,75 @@ fn a_previous_version_that_loses_a_value_is_reported_and_not_stored() {
         until_concern(deployment.node(), "the price `k` is stored in version 2").await;
         let stored = prices.scan("", 1).await.expect("a page").entities;
         assert!(matches!(&stored[..], [(_, Ok(Second(Rounded { cents: 350, .. })))]));
+    });
+}
+
+/// A set has become a queue, and its previous version lacks the check that the queue is sorted.
+#[derive(Default, Serialize, Deserialize)]
+struct Queue(Vec<u32>);
+
+handlers! { Queue {} }
+
+impl Durable for Queue {
+    const KIND: &str = "price";
+    const VERSION: u32 = 2;
+    type Event = Never;
+
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        Some(BTreeSet::from_iter(&self.0))
+    }
+}
+
+#[test]
+fn a_previous_version_that_loses_an_order_is_reported_and_not_stored() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let queues =
+            deployment.deploy(Service::new().entity::<Second<Queue>>()).await.kind::<Second<Queue>>();
+        queues.call("k", Some(Queue(vec![30, 10, 20]))).await.expect("a reply");
+
+        let stored = queues.scan("", 1).await.expect("a page").entities;
+        assert!(matches!(&stored[..], [(_, Ok(Second(Queue(queue))))] if *queue == [30, 10, 20]));
+        until_concern(deployment.node(), "the price `k` is stored in version 2").await;
+    });
+}
+
+/// The release that uses cents, and prepares version 3.
+#[derive(Default, Serialize, Deserialize)]
+struct Taxed {
+    cents: u64,
+    tax: u64,
+}
+
+handlers! { Taxed {} }
+
+impl Durable for Taxed {
+    const KIND: &str = "price";
+    const VERSION: u32 = 3;
+    type Event = Never;
+
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        let Price { cents } = Durable::migrate(stored)?;
+        Ok(Self { cents, tax: 0 })
+    }
+
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        (self.tax == 0).then_some(Price { cents: self.cents })
+    }
+}
+
+#[test]
+fn a_release_that_prepares_the_next_change_finishes_the_last_and_can_be_rolled_back() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let client = deployment.deploy(Service::new().entity::<First<InEuros>>()).await;
+        client.kind::<First<InEuros>>().call("idle", Some(InEuros { euros: 3 })).await.expect("a reply");
+
+        let prices = deployment.deploy(Service::new().entity::<Taxed>()).await.kind::<Taxed>();
+        assert_eq!([prices.migrate_all().await, prices.migrate_all().await], [Ok(1), Ok(0)]);
+
+        let client = deployment.deploy(Service::new().entity::<Second<Price>>()).await;
+        assert_eq!(client.kind::<Second<Price>>().call("idle", None).await, Ok(json!({ "cents": 300 })));
     });
 }
 

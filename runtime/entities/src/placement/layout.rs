@@ -7,6 +7,7 @@
 //! | `entities/cart/hosts/256/<store id>` | the group of the balancers that are ready, with this number of shards and this store |
 //! | `entities/cart/all/256/<store id>` | the same for all balancers, also those that take no shards now |
 //! | `entities/cart/stewards` | the group of the peer servers, which answer the questions of other hosts |
+//! | `entities/cart/clocks` | the group of those peer servers that tell their time |
 //! | `entities/cart/clerks` | the group of the query servers, which take hints and answer queries |
 //! | `entities/cart/readers` | the group of those query servers that read the feed |
 //! | `entities/cart/projections/orders/1` | the group of the hosts that have this version of a projection |
@@ -127,6 +128,10 @@ pub(crate) fn shard_name(kind: &str, shard: u32) -> String {
 
 pub(crate) fn peer_servers_group(kind: &str) -> String {
     format!("entities/{kind}/stewards")
+}
+
+pub(crate) fn clocks_group(kind: &str) -> String {
+    format!("entities/{kind}/clocks")
 }
 
 pub(crate) fn query_servers_group(kind: &str) -> String {

@@ -12,8 +12,8 @@ mod plan;
 
 pub(crate) use hash::{bytes as bytes_hash, id_in_shard, mix, shard_of};
 pub(crate) use layout::{
-    Layout, SHARDS_MAX, balancer_name, followers_group, is_kind, operation_servers_group, peer_servers_group,
-    projection_group, projection_prefix, query_servers_group, rate_name, readers_group, receivers_group,
-    shard_name,
+    Layout, SHARDS_MAX, balancer_name, clocks_group, followers_group, is_kind, operation_servers_group,
+    peer_servers_group, projection_group, projection_prefix, query_servers_group, rate_name, readers_group,
+    receivers_group, shard_name,
 };
 pub(crate) use plan::{Candidate, Plan};

@@ -2,10 +2,11 @@
 //!
 //! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. Format 2 is
 //! only for a record with the data of timers, which follow those. `requests`
-//! has the recent requests. A shard has one more record, under the empty key: see [`ShardRecord`].
+//! has the recent requests, and `horizons` covers the others. A shard has one more record, under the empty key: see [`ShardRecord`].
 //!
 //! Each stored value may end with a [trailer]. `interruptions` and `work_id` are notes that messages, effects and timers share.
 
+mod horizons;
 mod interruptions;
 mod requests;
 mod shard;
@@ -101,13 +102,15 @@ impl Record {
             .iter()
             .filter_map(|(name, notes)| Some((name, notes.interruptions.departures()?)))
             .collect();
-        trailer::append_later(bytes, trailer::LATER_NOTES, Some(&departures).filter(|it| !it.is_empty()))
+        let bytes =
+            trailer::append_later(bytes, trailer::LATER_NOTES, Some(&departures).filter(|it| !it.is_empty()));
+        trailer::append_later(bytes, trailer::HORIZONS, self.requests.by_caller.as_ref())
     }
 
     /// # Errors
     /// Why these bytes are no record that this release reads.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let ((record, timer_data), rest) = match bytes {
+        let ((mut record, timer_data), rest): ((Self, _), _) = match bytes {
             [WITH_TIMER_DATA, fields @ ..] => take_fields(fields)?,
             _ => take(bytes).map(|(record, rest)| ((record, TimerData::new()), rest))?,
         };
@@ -117,6 +120,7 @@ impl Record {
         for (name, notes) in &mut timer_notes {
             notes.interruptions.restore_departures(departures.get(name).copied());
         }
+        record.requests.by_caller = later.take(trailer::HORIZONS);
         Ok(Self { timer_data, timer_causes: timer_causes.unwrap_or_default(), timer_notes, ..record })
     }
 
@@ -217,6 +221,23 @@ mod tests {
         let stored = [1, 2, 1, 0x03, 1, 1, b't', 9, 0, 5, 5, 1, 6, 6, 7, 8, 1, 1, 0xf5];
         assert_eq!(record.encode(), stored);
         assert_eq!(Record::decode(&stored), Ok(record));
+    }
+
+    #[test]
+    fn the_horizons_of_callers_stay_readable_and_a_record_is_safe_without_them() {
+        let id = |stamp_us, runtime| RequestId { stamp_us, runtime, number: stamp_us };
+        let mut record = Record::blank(1, 5);
+        (60..93).for_each(|stamp_us| record.requests.remember(id(stamp_us, 7), false, &[]));
+
+        let stored = record.encode();
+        assert_eq!(record.requests.recall(id(30, 8), true), Recall::New);
+        assert_eq!(Record::decode(&stored), Ok(record));
+
+        // This is what an earlier release writes again.
+        let without = stored.strip_suffix(&[5, 5, 1, 60, 7, 60]).expect("part 5 of the trailer");
+        let mut requests = Record::decode(without).expect("a record").requests;
+        requests.remember(id(93, 7), false, &[]);
+        assert_eq!(requests.recall(id(30, 8), true), Recall::Forgotten { horizon_us: 61 });
     }
 
     #[test]

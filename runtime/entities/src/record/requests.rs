@@ -1,13 +1,15 @@
 //! The recent requests of an entity with their replies, so that each request takes effect once.
 //!
 //! An entity cannot tell a request that it has forgotten from one that it never saw. So it keeps *horizons*, the latest
-//! stamps that it has forgotten, and refuses what is not later. This needs no agreement between clocks.
+//! stamps that it has forgotten, and refuses what is not later. That is safe with any clocks. [`Horizons`] narrows it down
+//! to the requests of the same caller, so that a wrong clock does not get requests refused either.
 //!
 //! A retry may follow any forgotten request. A first attempt can only follow its own retry, which has overtaken it. Such
 //! retries are rare, so their horizon lies far back, and a busy entity does not refuse the first attempts of slow callers.
 
 use serde::{Deserialize, Serialize};
 
+use super::horizons::Horizons;
 use crate::protocol::RequestId;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -20,6 +22,9 @@ pub(crate) struct Requests {
     /// [`Entry`] after entry, the oldest first. One buffer takes a third of the memory of a list.
     #[serde(with = "serde_bytes")]
     entries: Vec<u8>,
+    /// In the trailer of the record. `None` until a request is forgotten, and after a release without them has written the record.
+    #[serde(skip)]
+    pub(super) by_caller: Option<Box<Horizons>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,7 +50,7 @@ pub(crate) enum Recall<'a> {
 impl Requests {
     /// None, with all up to this stamp forgotten.
     pub(crate) const fn after(horizon_us: u64) -> Self {
-        Self { horizon_us, retries_horizon_us: horizon_us, count: 0, entries: Vec::new() }
+        Self { horizon_us, retries_horizon_us: horizon_us, count: 0, entries: Vec::new(), by_caller: None }
     }
 
     pub(crate) fn recall(&self, id: RequestId, is_retry: bool) -> Recall<'_> {
@@ -55,7 +60,9 @@ impl Requests {
             return Recall::Replied(entry.reply);
         }
         let horizon_us = if is_retry { self.horizon_us } else { self.retries_horizon_us };
-        if id.stamp_us <= horizon_us { Recall::Forgotten { horizon_us } } else { Recall::New }
+        let may_be_forgotten =
+            id.stamp_us <= horizon_us && self.by_caller.as_ref().is_none_or(|it| it.may_have_forgotten(id));
+        if may_be_forgotten { Recall::Forgotten { horizon_us } } else { Recall::New }
     }
 
     /// Adds a request, and forgets the oldest ones above the bounds. The latest one always stays.
@@ -64,6 +71,9 @@ impl Requests {
         while (self.count >= COUNT_MAX || kept.len() + reply.len() > BYTES_MAX)
             && let Ok((oldest, rest)) = postcard::take_from_bytes::<Entry<'_>>(kept)
         {
+            self.by_caller
+                .get_or_insert_with(|| Box::new(Horizons::after(self.horizon_us)))
+                .forget(oldest.id);
             self.horizon_us = self.horizon_us.max(oldest.id.stamp_us);
             if oldest.is_retry {
                 self.retries_horizon_us = self.retries_horizon_us.max(oldest.id.stamp_us);
@@ -90,7 +100,7 @@ impl Requests {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.entries.len()
+        self.entries.len() + self.by_caller.as_deref().map_or(0, Horizons::bytes)
     }
 
     fn iter(&self) -> impl Iterator<Item = Entry<'_>> {

@@ -84,6 +84,7 @@ const NOTES: u8 = 2;
 // A released part never changes its type, because postcard would read the old bytes as other values.
 pub(crate) const LATER_NOTES: u8 = 3;
 pub(crate) const SUCCESSION: u8 = 4;
+pub(crate) const HORIZONS: u8 = 5;
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta::attach::GetHealth;
 use regatta::cluster::ConfirmName;
 use regatta_entities::Entities;
 use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
@@ -13,9 +14,11 @@ use crate::{Counter, Operation};
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("insist", insist);
     behaviours.add("locker", locker);
+    behaviours.add("clock-check", check_clock);
 }
 
-/// From its first message on, changes each of `keys` twice a second. Has the state `late` once one has not answered for `limit_ms`.
+/// From its first message on, changes each of `keys` twice a second. Has the state `late` once one has not answered for `limit_ms`,
+/// and `failed` once a call has failed.
 async fn insist(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
     let counters = Entities::<Counter>::new(node.runtime());
@@ -27,6 +30,7 @@ async fn insist(mut inbox: Inbox, setup: Setup) {
         loop {
             let call = async {
                 while counters.call(&key, Operation::Add).await.is_err() {
+                    setup.report_state("failed", true);
                     sleep(Duration::from_millis(100)).await;
                 }
             };
@@ -53,5 +57,17 @@ async fn locker(mut inbox: Inbox, setup: Setup) {
         }
         node.runtime().kill(holder);
         sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Has the state `wrong-clock` while both a finding and the metric of its node say that its clock is off by many seconds.
+async fn check_clock(_: Inbox, setup: Setup) {
+    let node = setup.cluster_node().expect("the node runs");
+    while let Ok(answer) = node.attach().ask(node.name(), &GetHealth {}).await {
+        let health = answer.reply;
+        let is_named = health.concerns.iter().any(|concern| concern.text.contains("the clock of this node"));
+        let offset_s = health.gauges.get("regatta_entities_clock_offset_seconds");
+        setup.report_state("wrong-clock", is_named && offset_s >= Some(&29));
+        sleep(Duration::from_secs(1)).await;
     }
 }

@@ -31,6 +31,7 @@ impl Count {
 pub(crate) struct Figures {
     pub(crate) live: Count,
     pub(crate) queued_bytes: Count,
+    pub(crate) clock_offset_s: Count,
     pub(crate) calls: Count,
     pub(crate) overloaded: Count,
     pub(crate) abandoned: Count,
@@ -54,6 +55,11 @@ impl Figures {
                 "regatta_entities_queued_bytes",
                 "Bytes of the calls and commits under way",
                 self.queued_bytes.value(),
+            ),
+            (
+                "regatta_entities_clock_offset_seconds",
+                "How far the node's clock is from those of most other hosts",
+                self.clock_offset_s.value(),
             ),
         ] {
             report.gauge(name, about, &labels, value);

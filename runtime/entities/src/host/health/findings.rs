@@ -23,6 +23,8 @@ pub(crate) enum Concern {
     Unopened,
     /// Another cluster claims the shards.
     Rival,
+    /// The wall clock of the node differs from those of other hosts.
+    Clock,
     Stuck,
     Cycle,
     /// The store refuses a key.
@@ -64,7 +66,7 @@ impl Concern {
     fn command(self, node: &str, kind: &str, target: &str) -> String {
         let target = argument(target);
         match self {
-            Self::Disagreement => "nodes".to_owned(),
+            Self::Disagreement | Self::Clock => "nodes".to_owned(),
             // These affect whole shards, and the list shows which node has each.
             Self::NoOwner
             | Self::Writes

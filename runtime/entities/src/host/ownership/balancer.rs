@@ -20,6 +20,7 @@ use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
 use crate::host::health::findings::Concern;
 use crate::host::operator::server::OperationServer;
+use crate::host::peers::clocks;
 use crate::host::peers::peer_server::PeerServer;
 use crate::host::peers::reach::{self, BackOff};
 use crate::host::queries::query_server::QueryServer;
@@ -107,6 +108,7 @@ impl Balancer {
         runtime.spawn_with(helper("announcer"), |ctx| committer::announce(ctx, events));
         runtime.spawn_with(helper("alarm"), |ctx| alarm::ring(ctx, host.clone()));
         runtime.spawn_with(helper("prober"), |_| reach::watch(host.clone()));
+        runtime.spawn_with(helper("clock check"), |_| clocks::watch(host.clone()));
 
         let options =
             ServerOptions { label: Some(format!("steward of {}", host.kind)), ..ServerOptions::default() };

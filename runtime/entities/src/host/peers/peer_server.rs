@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::reach;
 use crate::host::Host;
 use crate::host::terms::waiters::{self, Waiter};
-use crate::placement::peer_servers_group;
+use crate::placement::{clocks_group, peer_servers_group};
 use crate::protocol::{Place, RequestId};
 
 pub(crate) struct PeerServer {
@@ -30,6 +30,8 @@ pub(crate) enum Question {
     Blocked(Vec<(String, Pid)>),
     /// Whether the node reaches the store now, and opens and commits without trouble.
     Opens,
+    /// The wall clock of the node. Only the servers in the group of clocks know this question.
+    Time,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -37,6 +39,7 @@ pub(crate) enum Reply {
     Done,
     Waiters(Vec<Waiter>),
     Reaches(bool),
+    Time { unix_us: u64 },
 }
 
 /// `None` if the peer server does not answer.
@@ -70,8 +73,10 @@ impl Server for PeerServer {
     async fn init(host: Arc<Host>, ctx: &mut Context) -> Result<Self, ExitReason> {
         // The name is for access control lists, which grant by name.
         let _taken = ctx.register(format!("entities/{}/steward", host.kind));
-        if let Err(error) = ctx.join_group(peer_servers_group(host.kind)) {
-            tracing::warn!(kind = host.kind, %error, "other hosts and operators cannot ask this one");
+        for group in [peer_servers_group(host.kind), clocks_group(host.kind)] {
+            if let Err(error) = ctx.join_group(group) {
+                tracing::warn!(kind = host.kind, %error, "other hosts and operators cannot ask this one");
+            }
         }
         Ok(Self { host, probe: None })
     }
@@ -107,6 +112,7 @@ impl PeerServer {
         match question {
             Question::Waiters { key, to, id } => return Reply::Waiters(host.terms.waiters.of(&key, &to, id)),
             Question::Probe | Question::Opens => return Reply::Reaches(false),
+            Question::Time => return Reply::Time { unix_us: host.now_us() },
             Question::Withdraw { key, id, path } => waiters::withdraw(host, &key, id, &path),
             Question::Blocked(culprits) => host.health.blockers.note(culprits, host.now()),
         }

@@ -18,6 +18,8 @@ mod entities {
     mod failover;
     mod hosts;
     mod libpq;
+    #[cfg(target_os = "linux")]
+    mod lost_paths;
     mod operator;
     mod outbox;
     mod patterns;

@@ -149,7 +149,7 @@ impl AnyProjection {
     pub(crate) fn resolve(&self, mut sql: Sql, set: &TableSetId) -> Sql {
         let Some(build) = set.build else { return sql };
         for table in self.tables {
-            sql.text = sql.text.replace(&format!("{{{table}}}"), &build.table_name(table)).into();
+            sql.rename(&format!("{{{table}}}"), &build.table_name(table));
         }
         sql
     }

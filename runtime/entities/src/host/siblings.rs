@@ -1,5 +1,6 @@
 //! What the kinds of one node share if their store takes joint commits. With any other store, a kind has all this to itself.
 
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -10,15 +11,26 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::Host;
 use super::health::figures::Count;
 use super::outbox::emptiness::Emptiness;
+use super::terms::direct::EarlyId;
 use super::terms::job::Outcome;
 
 #[derive(Default)]
 pub(crate) struct Siblings {
     members: Mutex<Members>,
-    /// The current bound on the rows of a batch. Only the committer changes it.
-    pub(crate) batch_rows: Count,
     pub(crate) emptiness: Emptiness,
-    apart_until: Mutex<Option<Instant>>,
+    early_messages: AtomicU64,
+}
+
+/// What the committer and the entities of one kind tell each other.
+#[derive(Default)]
+pub(crate) struct CommitStatus {
+    /// The current bound on the kind's rows in a batch. Only the committer changes it.
+    pub(crate) batch_rows: Count,
+    /// Whether the kind commits without its siblings. Only the committer changes it.
+    pub(crate) is_alone: AtomicBool,
+    /// Its recent messages to and from siblings that could be early. The committer lets the count fade.
+    pub(crate) sibling_messages: Count,
+    troubled_until: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -76,18 +88,24 @@ impl Siblings {
         self.members.lock().hosts.iter().find(|member| member.kind == kind)?.host.upgrade()
     }
 
-    /// Has each kind commit by itself for a while, without direct messages.
-    pub(crate) fn note_trouble(&self, now: Instant) {
-        // The pause would leave few direct messages to a run with many faults.
-        if !regatta::fault_point!("the kinds commit together right after trouble") {
-            *self.apart_until.lock() = Some(now + APART_FOR);
-        }
-    }
-
-    pub(crate) fn are_apart(&self, now: Instant) -> bool {
-        self.apart_until.lock().is_some_and(|until| now < until)
+    pub(crate) fn new_early_id(&self) -> EarlyId {
+        EarlyId(self.early_messages.fetch_add(1, Relaxed))
     }
 }
 
-/// Refused work is tried again within this time, so trouble that lasts keeps the kinds apart.
-const APART_FOR: Duration = Duration::from_secs(2);
+impl CommitStatus {
+    /// Has the kind commit by itself for a while, without joint commits and so without direct messages.
+    pub(crate) fn note_trouble(&self, now: Instant) {
+        // The pause would leave few direct messages to a run with many faults.
+        if !regatta::fault_point!("the kinds commit together right after trouble") {
+            *self.troubled_until.lock() = Some(now + ALONE_FOR);
+        }
+    }
+
+    pub(crate) fn is_troubled(&self, now: Instant) -> bool {
+        self.troubled_until.lock().is_some_and(|until| now < until)
+    }
+}
+
+/// Refused work is tried again within this time, so a kind stays alone for as long as its trouble lasts.
+pub(crate) const ALONE_FOR: Duration = Duration::from_secs(2);

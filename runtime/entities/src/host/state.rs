@@ -11,7 +11,7 @@ use super::health::Health;
 use super::health::findings::argument;
 use super::outbox::state::{Outbox, Tables};
 use super::settings::Settings;
-use super::siblings::Siblings;
+use super::siblings::{CommitStatus, Siblings};
 use super::terms::Terms;
 use crate::placement::{Layout, mix, operation_servers_group};
 use crate::record::WorkId;
@@ -35,6 +35,7 @@ pub(crate) struct Host {
 
     // Each of these belongs to the folder of its type.
     pub(crate) health: Health,
+    pub(crate) commits: CommitStatus,
     pub(crate) terms: Terms,
     pub(crate) tables: Tables,
     pub(crate) outbox: Option<Outbox>,
@@ -69,6 +70,7 @@ impl Host {
             runtime: node.runtime().clone(),
             servers: Servers::default(),
             health: Health::new(kind, node.runtime()),
+            commits: CommitStatus::default(),
             terms: Terms::new(node),
             tables: Tables::new(has_tables),
         }

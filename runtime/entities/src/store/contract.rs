@@ -187,6 +187,8 @@ pub(crate) enum Scope {
     Keys(Vec<Arc<str>>),
     /// The same for the rows of these writes to the outbox.
     Rows(Vec<(Table, Vec<u8>)>),
+    /// The same for rows that the store cannot name.
+    SomeRows,
 }
 
 impl StoreError {
@@ -255,6 +257,19 @@ impl StoreError {
 impl StoreError {
     pub(super) fn replaced(text: impl Into<String>) -> Self {
         Self { text: text.into(), scope: Scope::Replaced }
+    }
+
+    /// An error of a commit that has had no effect, and that a part of its rows may not have.
+    pub(super) fn because_of_some_rows(self) -> Self {
+        Self { scope: Scope::SomeRows, ..self }
+    }
+
+    pub(super) fn row_unchanged() -> Self {
+        Self::new(
+            "the database has not found a row or has left it unchanged, so the commit was rolled back; if that lasts, \
+             look for a trigger or a policy on the store's tables",
+        )
+        .because_of_some_rows()
     }
 
     pub(super) fn store_gone(known: StoreId) -> Self {

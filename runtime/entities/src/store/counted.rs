@@ -175,6 +175,10 @@ impl<S: Store> SqlStore for Counted<S> {
         self.count(self.inner_sql().query(query, max))
     }
 
+    fn query_for_host(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
+        self.count(self.inner_sql().query_for_host(query, max))
+    }
+
     fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
         self.count(self.inner_sql().projection_rows(prefix))
     }
@@ -214,6 +218,7 @@ mod tests {
             sql.transact(any(), Vec::new()).await.is_err(),
             sql.transact_within(any(), Vec::new(), Duration::MAX).await.is_err(),
             sql.query(any(), 1).await.is_err(),
+            sql.query_for_host(any(), 1).await.is_err(),
             sql.projection_rows(String::new()).await.is_err(),
         ];
         assert!(!failed.contains(&false), "{failed:?}");

@@ -13,6 +13,8 @@
 //! commits and messages cheaper. With a [`RosterStore`], the nodes can meet in the store too: pass a [`SharedStore`] to
 //! [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
 
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod checkpoints;
 mod contract;
 pub(crate) mod counted;
 pub(crate) mod erased;
@@ -29,7 +31,7 @@ mod simulated;
 mod sql;
 #[cfg(feature = "sqlite")]
 mod sqlite;
-pub(crate) mod upsert;
+mod upsert;
 mod values;
 
 pub(crate) use contract::Scope;

@@ -102,13 +102,16 @@ pub struct Write {
     pub value: Option<Bytes>,
     /// Whether the row is known not to exist. A [`JointStore`](super::JointStore) may refuse the commit if it does.
     pub is_new: bool,
+    /// Whether the commit is the result of the message or effect that this deletes. A store should fail the commit if it does not
+    /// find the row, because the row may come back and would then take effect again.
+    pub must_exist: bool,
 }
 
 impl Write {
     /// A write whose fence is the shard of its row.
     #[must_use]
     pub const fn new(table: Table, kind: Arc<str>, shard: u32, key: Vec<u8>, value: Option<Bytes>) -> Self {
-        Self { fence: shard, table, kind, shard, key, value, is_new: false }
+        Self { fence: shard, table, kind, shard, key, value, is_new: false, must_exist: false }
     }
 }
 

@@ -92,12 +92,18 @@ pub trait SqlStore: Send + Sync {
     /// The first `max` rows of a query. It refuses one that writes.
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>>;
 
+    /// Does what [`query`](Self::query) does, for a short query of a host. Implement it if the queries of the program can keep
+    /// another query waiting. The default calls `query`.
+    fn query_for_host(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
+        self.query(query, max)
+    }
+
     /// The rows of `regatta_projections` whose names begin with `prefix`, in any order.
     ///
     /// Hosts poll these rows, and each query of a projection begins with them. Implement this method if you can read them faster
-    /// than the default, which calls [`query`](Self::query).
+    /// than the default, which calls [`query_for_host`](Self::query_for_host).
     fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
-        self.query(Sql::new(PROJECTION_ROWS).bind(prefix), usize::MAX)
+        self.query_for_host(Sql::new(PROJECTION_ROWS).bind(prefix), usize::MAX)
     }
 }
 

@@ -1,12 +1,12 @@
 //! PostgreSQL as it is run: behind a pooler, with few privileges, beside other sessions, and restored from a backup.
 
 use std::fs;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use regatta_entities::store::{Postgres, Store};
 use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
-use super::postgres::Server;
+use super::postgres::{Server, find};
 use super::processes::Load;
 use super::stores::{commit, keeps_records, keeps_the_contract, put, session};
 use super::world::{
@@ -33,7 +33,7 @@ impl Pooler {
         );
         fs::write(server.folder().join("pool.ini"), file).expect("it is written");
         fs::write(server.folder().join("users"), r#""test" """#).expect("it is written");
-        let child = server.command("/usr/sbin/pgbouncer").arg("pool.ini").stderr(Stdio::null()).spawn();
+        let child = server.command("pgbouncer").arg("pool.ini").stderr(Stdio::null()).spawn();
         (Self(child.expect("PgBouncer is installed")), format!("{} port=6432", server.url()))
     }
 }
@@ -68,7 +68,9 @@ fn works_behind_pgbouncer(settings: &str) {
 #[test]
 #[ignore = "needs PostgreSQL and PgBouncer"]
 fn pgbouncer_in_transaction_mode_works_and_keeps_none_of_our_settings() {
-    works_behind_pgbouncer("pool_mode = transaction\ndefault_pool_size = 2");
+    for tracking in ways_to_track_statements() {
+        works_behind_pgbouncer(&format!("pool_mode = transaction\ndefault_pool_size = 2\n{tracking}"));
+    }
 }
 
 #[test]
@@ -76,6 +78,32 @@ fn pgbouncer_in_transaction_mode_works_and_keeps_none_of_our_settings() {
 fn pgbouncer_in_session_mode_works_also_if_it_ignores_options() {
     works_behind_pgbouncer("pool_mode = session\nignore_startup_parameters = options");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+fn statements_are_prepared_behind_pgbouncer_exactly_if_it_keeps_track_of_them() {
+    for tracking in ways_to_track_statements() {
+        let server = Server::start();
+        let (_pooler, url) =
+            Pooler::start(&server, &format!("pool_mode = transaction\ndefault_pool_size = 1\n{tracking}"));
+        let store = connect(&url);
+        run(until(async || store.kinds().await.is_ok()));
+
+        let prepared =
+            server.run("psql", ["-XAt", "--command", "SELECT statement FROM pg_prepared_statements", &url]);
+        assert_eq!(prepared.contains("regatta_kinds"), *tracking == TRACKING, "{prepared}");
+        assert_eq!(prepared.is_empty(), *tracking != TRACKING, "{prepared}");
+    }
+}
+
+/// The settings for prepared statements that the installed PgBouncer has. The first came with version 1.21.
+fn ways_to_track_statements() -> &'static [&'static str] {
+    let version =
+        Command::new(find("pgbouncer")).arg("--version").output().expect("PgBouncer is installed").stdout;
+    if version[..] < b"PgBouncer 1.21"[..] { &[""] } else { &["max_prepared_statements = 0", TRACKING] }
+}
+
+const TRACKING: &str = "max_prepared_statements = 200";
 
 #[test]
 #[ignore = "needs PostgreSQL 14 with lz4, and PgBouncer"]

@@ -109,8 +109,13 @@ impl Drop for Server {
     }
 }
 
-/// Debian keeps the programs of the server out of the `PATH`.
-fn find(program: &str) -> PathBuf {
+/// Debian keeps these programs out of the `PATH`. Those in the folder `$PG_BIN` come first.
+pub(crate) fn find(program: &str) -> PathBuf {
+    let preferred = std::env::var_os("PG_BIN").into_iter().chain(["/usr/sbin".into()]);
+    if let Some(path) = preferred.map(|folder| Path::new(&folder).join(program)).find(|path| path.exists()) {
+        return path;
+    }
+
     let versions = Path::new("/usr/lib/postgresql").read_dir().into_iter().flatten().flatten();
     let installed =
         versions.map(|version| version.path().join("bin").join(program)).filter(|path| path.exists());

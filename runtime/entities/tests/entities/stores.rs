@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{Change, Commit, Epoch, Postgres, SharedStore, Simulated, Sqlite, Store};
 
@@ -390,15 +390,16 @@ fn in_postgres_a_slow_commit_of_one_kind_does_not_hold_up_another_kind() {
             store.open(kind, 1).await.expect("it opens");
             store.claim(kind, 0).await.expect("a claim")
         };
-        let (slow, quick) = (claim("slow").await, claim("quick").await);
+        let slow = join_all(["a", "b", "c", "d", "e"].map(async |kind| (kind, claim(kind).await))).await;
+        let quick = claim("quick").await;
         server.sql(
             "CREATE FUNCTION dawdle() RETURNS trigger AS 'BEGIN PERFORM pg_sleep(3); RETURN NEW; END' LANGUAGE plpgsql;
-             CREATE TRIGGER dawdle BEFORE INSERT ON regatta_entities FOR EACH ROW WHEN (NEW.kind = 'slow') EXECUTE FUNCTION dawdle()",
+             CREATE TRIGGER dawdle BEFORE INSERT ON regatta_entities FOR EACH ROW WHEN (NEW.kind <> 'quick') EXECUTE FUNCTION dawdle()",
         );
 
         tokio::select! {
             biased;
-            _ = write("slow", slow) => panic!("the commits have followed each other"),
+            _ = select_all(slow.into_iter().map(|(kind, epoch)| Box::pin(write(kind, epoch)))) => panic!("the commits have followed each other"),
             committed = write("quick", quick) => assert_eq!(committed, Ok(vec![0])),
         }
     });

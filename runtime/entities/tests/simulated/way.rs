@@ -34,6 +34,8 @@ pub(crate) struct Faults {
     /// Whether each commit that changes a record fails. Claims still succeed.
     pub(crate) refuses_changes: AtomicBool,
     pub(crate) refused_work: Mutex<RefusedWork>,
+    /// What each commit with an event meets.
+    pub(crate) events: Mutex<EventTable>,
     /// How many transactions of projections all nodes have tried.
     pub(crate) transactions: AtomicU64,
     /// Whether each statement of a projection takes 20 ms, and a transaction at most a second.
@@ -52,6 +54,32 @@ pub(crate) struct Faults {
     pub(crate) connections: Mutex<Connections>,
     /// The nodes whose commits fail if they have any change, as with a role that may not write the records.
     pub(crate) may_not_write: Mutex<BTreeSet<String>>,
+}
+
+/// The condition of the table of events.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) enum EventTable {
+    #[default]
+    Sound,
+    /// A commit takes 300 ms.
+    Slow,
+    /// A commit fails after a second.
+    Locked,
+    /// A commit fails at once.
+    Failing,
+}
+
+impl EventTable {
+    async fn write(self) -> Result<(), StoreError> {
+        let (time_ms, result) = match self {
+            Self::Sound => return Ok(()),
+            Self::Slow => (300, Ok(())),
+            Self::Locked => (1_000, Err(StoreError::new("the events are locked"))),
+            Self::Failing => (2, Err(StoreError::new("an event violates a constraint"))),
+        };
+        sleep(Duration::from_millis(time_ms)).await;
+        result
+    }
 }
 
 /// Which commits of the messages, effects and timers of pads fail.
@@ -186,6 +214,11 @@ impl Way {
         if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
             sleep(Duration::from_millis(2)).await;
             return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
+        }
+
+        if writes.iter().any(|write| write.table == Table::Events) {
+            let events = *self.faults.events.lock();
+            events.write().await?;
         }
 
         let is_refused_work = self.faults.refused_work.lock().refuses(commits, writes);

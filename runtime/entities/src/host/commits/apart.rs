@@ -1,70 +1,52 @@
 //! Sends one kind's share of a batch by itself. The store accepts or refuses each shard, and can name the rows in trouble.
 
-use std::time::Instant;
-
 use regatta::sometimes;
 
-use super::batches::{Batches, Group};
-use super::share::Share;
+use super::group::Group;
+use super::share::{Sent, Share};
 use crate::host::health::findings::Concern;
-use crate::host::terms::term::Term;
 use crate::store::{Scope, StoreError};
 
-/// A share, with what the store has answered.
-pub(super) struct Sent {
-    share: Share,
-    begun: Instant,
-    /// The number of its shards.
-    asked: usize,
-    /// The shards that the store has accepted.
-    result: Result<Vec<u32>, StoreError>,
-}
+pub(super) async fn send(mut share: Share) -> Sent {
+    // Only a joint commit can verify a direct message.
+    let receivers = share.groups.iter().filter(|group| group.direct_messages().next().is_some());
+    receivers.for_each(|group| group.entity.void());
+    if !share.prune() {
+        return Sent::Refused(Vec::new());
+    }
 
-/// `None` if nothing was left to send.
-pub(super) async fn send(mut share: Share) -> Option<Sent> {
+    let commits = share.commits();
+    let writes = share.writes(|_, _| false);
+    let mut fenced = Vec::from_iter(commits.iter().map(|commit| commit.shard));
+    share.note_sent(&commits);
+
     let host = share.host.clone();
     let store = host.store().expect("only hosts with a store have a committer");
-    while share.prune() {
-        let commits = share.commits();
-        let writes = share.writes(|_, _| false);
-        let asked = commits.len();
-        share.note_sent(&commits);
+    let begun = host.now();
+    let result = match store.outbox() {
+        Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
+        _ => store.commit(host.kind, commits).await,
+    };
+    let mut accepted = match result {
+        Ok(accepted) => accepted,
+        Err(error) => return after_error(share, error),
+    };
 
-        let begun = host.now();
-        let result = match store.outbox() {
-            Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
-            _ => store.commit(host.kind, commits).await,
-        };
-        if !result.as_ref().is_err_and(|error| refuse_changes(&share, error)) {
-            return Some(Sent { share, begun, asked, result });
-        }
-        share.note_no_effect();
-        host.siblings.note_trouble(host.now());
-    }
-    None
+    accepted.sort_unstable();
+    fenced.retain(|shard| accepted.binary_search(shard).is_err());
+    sometimes!(!fenced.is_empty(), "the store refuses a commit for its epoch");
+    host.health.figures.fenced.add(fenced.len());
+    Sent::Committed { shares: vec![share], fenced, took: host.now() - begun }
 }
 
-impl Sent {
-    pub(super) fn settle(self, batches: &mut Batches) {
-        let Self { share, begun, asked, result } = self;
-        let mut accepted = match result {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                batches.failed(share.groups.iter());
-                return share.fail(error);
-            }
-        };
-
-        sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
-        share.host.health.figures.fenced.add(asked.saturating_sub(accepted.len()));
-        let now = share.host.now();
-        batches.committed(share.groups.iter(), now - begun, now);
-
-        accepted.sort_unstable();
-        let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
-        share.note_messages(is_accepted);
-        share.settle(is_accepted);
+fn after_error(mut share: Share, error: StoreError) -> Sent {
+    // Halving finds the entity whose row the store cannot name.
+    if error.scope == Scope::SomeRows
+        && let Some(later) = share.split_off_half()
+    {
+        return Sent::Refused(vec![later, share]);
     }
+    if refuse_changes(&share, &error) { Sent::Refused(vec![share]) } else { Sent::Failed(vec![share], error) }
 }
 
 /// Refuses the changes of the entities that an error blames. Returns whether there are any.
@@ -78,6 +60,7 @@ fn refuse_changes(share: &Share, error: &StoreError) -> bool {
         Scope::Rows(rows) => group
             .writes()
             .any(|write| rows.iter().any(|(table, key)| *table == write.table && *key == write.key)),
+        Scope::SomeRows => true,
         Scope::Unknown | Scope::Lasting | Scope::Replaced => false,
     };
     let blamed: Vec<_> = share.groups.iter().filter(is_blamed).map(|group| &group.entity).collect();

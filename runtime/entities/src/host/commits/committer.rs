@@ -1,17 +1,16 @@
 //! Commits the outcomes of all siblings, as many at a time as have gathered during the previous commit.
 
+use std::future::pending;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use regatta::actor::SpawnOptions;
-use regatta::{Context, ExitReason, Received, Runtime, fault_point};
+use regatta::{Context, ExitReason, Received, Runtime};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
-use super::batches::Batches;
-use super::share::Share;
-use super::{apart, joint};
+use super::pipelines::Pipelines;
 use crate::entity::Event;
 use crate::host::Host;
 use crate::host::alarm;
@@ -28,12 +27,8 @@ pub(crate) fn join(balancer: &Context, host: &Arc<Host>) -> UnboundedSender<Outc
     }
 
     let start = || {
-        let committer = Committer {
-            runtime: host.runtime.clone(),
-            siblings: host.siblings.clone(),
-            outcomes: received,
-            batches: Batches::default(),
-        };
+        let committer =
+            Committer { runtime: host.runtime.clone(), siblings: host.siblings.clone(), outcomes: received };
         let options = SpawnOptions { label: Some("committer".to_owned()), ..SpawnOptions::default() };
         siblings::Committer {
             pid: host.runtime.spawn_with(options, |ctx| committer.run(ctx)).pid(),
@@ -49,7 +44,6 @@ struct Committer {
     runtime: Runtime,
     siblings: Arc<Siblings>,
     outcomes: UnboundedReceiver<Outcome>,
-    batches: Batches,
 }
 
 impl Committer {
@@ -74,67 +68,36 @@ impl Committer {
     }
 
     async fn commit_all(&mut self) {
-        let mut check_at = self.now() + CHECK_EVERY;
+        let mut pipelines = Pipelines::new(self.now());
+        let mut under_way = FuturesUnordered::new();
         loop {
-            self.siblings.batch_rows.set(self.batches.rows_max() as u64);
-            self.gather();
-            let until = self.now() + RECEIVERS_WITHIN;
-            while self.batches.awaits_receiver() && self.now() < until {
-                self.wait_for_outcome(until).await;
-                self.gather();
+            // Only those that wait now, so this ends even if entities never pause.
+            for _ in 0..self.outcomes.len() {
+                if let Ok(outcome) = self.outcomes.try_recv() {
+                    pipelines.add(outcome);
+                }
             }
+            let due_at = pipelines.start(&self.siblings, self.now(), |id, batch| {
+                under_way.push(async move { (id, batch.send().await) });
+            });
 
-            let now = self.now();
-            let batch =
-                self.batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
-            if batch.is_empty() && now < check_at {
-                self.wait_for_outcome(self.batches.next_at().map_or(check_at, |at| at.min(check_at))).await;
-                continue;
-            }
-
-            // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
-            let hosts = if now >= check_at { self.siblings.hosts() } else { Vec::new() };
-            self.send(Share::split(batch, hosts.iter().flat_map(|host| host.terms.all()))).await;
-            if now >= check_at {
-                check_at = self.now() + CHECK_EVERY;
+            tokio::select! {
+                biased;
+                Some((id, sent)) = under_way.next() => pipelines.settle(id, sent, self.now()),
+                outcome = self.next_outcome(due_at) => outcome.into_iter().for_each(|it| pipelines.add(it)),
             }
         }
     }
 
-    fn gather(&mut self) {
-        // Only those that wait now, so this ends even if entities never pause.
-        for _ in 0..self.outcomes.len() {
-            if let Ok(outcome) = self.outcomes.try_recv() {
-                self.batches.add(outcome);
-            }
-        }
-    }
-
-    /// The siblings keep the channel open.
-    async fn wait_for_outcome(&mut self, until: Instant) {
+    /// Returns nothing at `until`. Without that, no outcome could begin a commit, so none wakes the committer.
+    async fn next_outcome(&mut self, until: Option<Instant>) -> Option<Outcome> {
+        let Some(until) = until else { return pending().await };
         let left = until.saturating_duration_since(self.now());
+        // The siblings keep the channel open.
         tokio::select! {
             biased;
-            Some(outcome) = self.outcomes.recv() => self.batches.add(outcome),
-            () = sleep(&self.runtime, left) => {}
-        }
-    }
-
-    async fn send(&mut self, mut shares: Vec<Share>) {
-        let takes_joint = shares.first().is_some_and(|share| share.host.joint_store().is_some());
-        if takes_joint && !self.siblings.are_apart(self.now()) {
-            shares = joint::send(shares, &mut self.batches).await;
-        }
-
-        // Only a joint commit can verify a direct message.
-        for group in shares.iter().flat_map(|share| &share.groups) {
-            if group.direct_messages().next().is_some() {
-                group.entity.void();
-            }
-        }
-        let mut sending: FuturesUnordered<_> = shares.into_iter().map(apart::send).collect();
-        while let Some(sent) = sending.next().await {
-            sent.into_iter().for_each(|sent| sent.settle(&mut self.batches));
+            Some(outcome) = self.outcomes.recv() => Some(outcome),
+            () = sleep(&self.runtime, left) => None,
         }
     }
 
@@ -158,10 +121,3 @@ pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec
         }
     }
 }
-
-/// Entities in one batch.
-const BATCH_MAX: usize = 1_024;
-/// A quarter of the time in which a lost node's shards are taken over.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// How long a batch waits for the receivers of its early messages. A handler takes microseconds, and a commit longer than this.
-const RECEIVERS_WITHIN: Duration = Duration::from_millis(1);

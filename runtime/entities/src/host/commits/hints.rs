@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use regatta::{Pid, Server, ServerRef, fault_point};
 
-use super::batches::Group;
+use super::group::Group;
 use super::share::is_new_event;
 use crate::host::Host;
 use crate::host::messages::direct::{self, take_pushes};

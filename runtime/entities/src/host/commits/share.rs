@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
 use regatta::instrument::entities::Commit as Stage;
 
-use super::batches::Group;
+use super::group::Group;
 use super::hints;
 use crate::host::Host;
 use crate::host::alarm;
@@ -23,6 +24,16 @@ pub(super) struct Share {
     pub(super) groups: Vec<Group>,
     /// Further terms, whose epochs are only checked.
     checked: Vec<Arc<Term>>,
+}
+
+/// Shares, with what the store has answered.
+pub(super) enum Sent {
+    /// It has accepted all of them, apart from the `fenced` shards of a single share.
+    Committed { shares: Vec<Share>, fenced: Vec<u32>, took: Duration },
+    /// Nothing has taken effect. Each share must be sent again by itself.
+    Refused(Vec<Share>),
+    /// The outcome is unknown.
+    Failed(Vec<Share>, StoreError),
 }
 
 impl Share {
@@ -43,6 +54,16 @@ impl Share {
             shares.len() - 1
         });
         &mut shares[index]
+    }
+
+    /// Takes the later half of its entities away, unless it has only one.
+    pub(super) fn split_off_half(&mut self) -> Option<Self> {
+        let half = self.groups.len() / 2;
+        (half > 0).then(|| Self {
+            host: self.host.clone(),
+            groups: self.groups.split_off(half),
+            checked: Vec::new(),
+        })
     }
 
     /// Drops what may not be committed any more. Returns whether anything is left.
@@ -129,7 +150,7 @@ impl Share {
     /// Ends the terms of a commit whose outcome is unknown. Their callers try again.
     pub(super) fn fail(self, error: StoreError) {
         recording::commit_all(self.outcomes(), || Stage::Failed(error.to_string()));
-        self.host.siblings.note_trouble(self.host.now());
+        self.host.commits.note_trouble(self.host.now());
         let _failed = self.host.health.note_store::<()>(self.concern(), Err(error));
         self.groups.iter().for_each(|group| group.entity.term.end());
     }

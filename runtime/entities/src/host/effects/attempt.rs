@@ -23,9 +23,9 @@ use crate::host::terms::job::ActiveEntity;
 use crate::host::terms::spans::{self, Activity};
 use crate::host::terms::term::{RunningAttempt, Term};
 use crate::operation::{Caller, Operation, Successor};
-use crate::outbox::StoredEffect;
+use crate::outbox::{StoredEffect, key_after};
 use crate::record::Interruptions;
-use crate::store::{Table, Write};
+use crate::store::{Span, Table, Write};
 use crate::time::{sleep, unix_us_in};
 
 /// Makes an attempt if one is due, and commits its outcome.
@@ -68,7 +68,7 @@ impl Successor {
             ..write(table, self.key.clone(), Some(self.value.clone()))
         }];
         if self.is_result || self.key != row {
-            writes.push(write(Table::Effects, row.to_vec(), None));
+            writes.push(Write { must_exist: true, ..write(Table::Effects, row.to_vec(), None) });
         }
         writes
     }
@@ -245,7 +245,7 @@ impl<'a> Listed<'a> {
                     term.attempts.lock().remove(&row.key);
                     return true;
                 }
-                Some(None) if term.is_over() => return false,
+                Some(None) if term.is_over() || Box::pin(is_gone(term, &row.key)).await => return false,
                 // Another session has locked the row. The attempt must not be made again for that.
                 Some(None) => {}
             }
@@ -253,6 +253,12 @@ impl<'a> Listed<'a> {
             sleep(&term.host.runtime, POLL_EVERY).await;
         }
     }
+}
+
+/// Whether another session has deleted the row of an effect. If that comes back, the effect runs again.
+async fn is_gone(term: &Term, row: &[u8]) -> bool {
+    let span = Span::new(Table::Effects, term.shard, row.to_vec()..key_after(row), 1);
+    term.host.read(vec![span], 1).await.is_ok_and(|pages| pages.iter().all(|page| page.rows.is_empty()))
 }
 
 /// A result reaches its entity early, so it is mostly never stored.

@@ -127,7 +127,7 @@ impl<E: Entity> Handler for Activated<E> {
                 let rows = stepped.as_ref().map_or(0, |step| step.writes.len() as u64);
                 let earlier_rows = entity.uncommitted_rows.value();
                 let fits = || {
-                    earlier_rows + rows <= host.siblings.batch_rows.value()
+                    earlier_rows + rows <= host.commits.batch_rows.value()
                         && entity.bytes() <= UNCOMMITTED_BYTES_MAX
                 };
                 if rows == 0 || earlier_rows == 0 || fits() {

@@ -23,7 +23,7 @@ use crate::host::terms::term::Term;
 use crate::outbox::{Address, Body, Failure, Pair, StoredMessage, key_after};
 use crate::protocol::Answer;
 use crate::record::{Interruptions, encode};
-use crate::store::{Row, Table};
+use crate::store::{Row, Table, Write};
 use crate::time::unix_us_in;
 
 /// How far an entity has come with a delivery.
@@ -151,7 +151,7 @@ impl Delivery {
                     has_changed |= handled.has_changed;
                     step.add(handled);
                     progress.next = key_after(&key);
-                    step.writes.push(term.write(Table::Messages, key, None));
+                    step.writes.push(Write { must_exist: true, ..term.write(Table::Messages, key, None) });
                 }
                 Err(Undone::Failed(reason)) => {
                     progress.next = pair.keys().end;
@@ -165,7 +165,7 @@ impl Delivery {
             progress.passed += 1;
             bytes += bytes_of(&step.writes[writes_before..]);
             if bytes >= READ_BYTES
-                || step.writes.len() as u64 >= host.siblings.batch_rows.value()
+                || step.writes.len() as u64 >= host.commits.batch_rows.value()
                 || host.now() >= until
             {
                 break;

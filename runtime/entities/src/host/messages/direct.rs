@@ -1,7 +1,7 @@
 //! Hands messages to their receivers without a read: early ones from a handler on this node, and pushed ones after their commit.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use regatta::Bytes;
 
@@ -33,7 +33,15 @@ pub(crate) fn send_with_early_messages(mut outcome: Outcome) {
             continue;
         };
 
+        let both = [&sender.term.host, &term.host];
+        let is_to_sibling = !Arc::ptr_eq(both[0], both[1]);
+        if is_to_sibling && is_small && term.host.takes_direct_messages() {
+            both.iter().for_each(|host| host.commits.sibling_messages.add(1));
+        }
+
+        let share_commits = !is_to_sibling || both.iter().all(|host| !host.commits.is_alone.load(Relaxed));
         let may_be_early = is_small
+            && share_commits
             && sender.late_messages.load(SeqCst) == 0
             && !sender.term.follows_crash()
             && !term.follows_crash();
@@ -61,6 +69,7 @@ fn early_delivery(
 ) -> Option<(Arc<Early>, Delivery)> {
     let receiver = Pair::of(&write.key)?.receiver;
     let early = Arc::new(Early {
+        id: term.host.siblings.new_early_id(),
         sender: sender.clone(),
         index,
         is_to_new_key: sender.new_ids.take_last(receiver),
@@ -111,7 +120,7 @@ fn admit(
     let is_possible = bytes <= BYTES_MAX
         && host.takes_direct_messages()
         && term.is_open()
-        && !host.siblings.are_apart(host.now());
+        && !host.commits.is_troubled(host.now());
     let receiver =
         Pair::of(&key).map(|pair| pair.receiver).filter(|receiver| is_possible && is_key(receiver));
     let receiver = receiver.ok_or(Admission::Read)?.to_owned();

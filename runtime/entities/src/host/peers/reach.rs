@@ -32,7 +32,7 @@ pub(crate) async fn probe_all(host: &Host) -> Result<(), StoreError> {
         host.outbox_store().backlog(1).await?;
     }
     if !host.settings.outbox.projections.is_empty() {
-        host.sql_store().query(Sql::new("SELECT 1"), 1).await?;
+        host.sql_store().query_for_host(Sql::new("SELECT 1"), 1).await?;
     }
     Ok(())
 }

@@ -30,7 +30,7 @@ impl<'a> CheckpointCopy<'a> {
         }
 
         let read = Sql::new(READ).bind(set.id.row_name(self.host.kind));
-        let rows = self.host.sql_store().query(read, 1).await.inspect_err(|_| self.doubt())?;
+        let rows = self.host.sql_store().query_for_host(read, 1).await.inspect_err(|_| self.doubt())?;
         let copy = match rows.first().and_then(|row| row.get("checkpoint")) {
             Some(SqlValue::Bytes(stored)) => Checkpoint::decode(stored).ok(),
             _ => None,

@@ -16,7 +16,7 @@ use crate::host::outbox::rows::READ_ROWS;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::queries::feed;
 use crate::outbox::{Build, Checkpoint, CheckpointNotes, Cursor, Defect, TableSet, TableSetId};
-use crate::store::{SqlStore, upsert};
+use crate::store::SqlStore;
 use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, projection: AnyProjection) {
@@ -335,8 +335,6 @@ impl<'a> Projector<'a> {
             return Ok(None);
         }
 
-        // Merged upserts can violate a second unique index. Failures lead to a page of one event, which runs as it is.
-        let statements = if keys.len() > 1 { upsert::merged(statements) } else { statements };
         let mut statements =
             statements.into_iter().map(|sql| self.projection.resolve(sql, &set.id)).collect();
         let next = self.copy.row(set.id.clone(), checkpoint, &mut statements).await?;

@@ -35,8 +35,13 @@ pub(crate) struct Direct {
     pub(crate) is_deleted: AtomicBool,
 }
 
+/// Identifies an early message among those of all siblings. Its key does not, because a refused commit can be made again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EarlyId(pub(crate) u64);
+
 /// What the sender and the receiver of an early message share.
 pub(crate) struct Early {
+    pub(crate) id: EarlyId,
     pub(crate) sender: Arc<ActiveEntity>,
     /// Its place among the writes of the sender's outcome.
     pub(crate) index: usize,

@@ -20,6 +20,7 @@ use super::facts::Facts;
 use super::hosts::{self, Hosts, Place};
 use super::identity::Identity;
 use super::line::PATIENCE;
+use super::pooler::Pooler;
 use super::refusal;
 use super::session::{Driver, Session, Trouble};
 use super::shortage::Shortage;
@@ -145,9 +146,15 @@ impl Database {
 
         let admitted = timeout(PATIENCE, self.identity.admit(&client, settings, known, facts.store)).await;
         let guard = admitted.map_err(|_| Trouble::silence(PATIENCE))??;
-        let compression = if facts.wants_lz4 { "; SET LOCAL default_toast_compression = lz4" } else { "" };
-        let pooled = (is_pooled || !facts.has_settings).then(|| settings.as_transaction() + compression);
-        Ok(Session::new((client, driver), pooled, guard, place, silences))
+
+        let mut pooler = None;
+        if is_pooled || !facts.has_settings {
+            let compression =
+                if facts.wants_lz4 { "; SET LOCAL default_toast_compression = lz4" } else { "" };
+            let found = timeout(PATIENCE, Pooler::of(&client, settings.as_transaction() + compression)).await;
+            pooler = Some(found.map_err(|_| Trouble::silence(PATIENCE))??);
+        }
+        Ok(Session::new((client, driver), pooler, guard, place, silences))
     }
 
     /// A pooler refuses settings at the start of a session, or ignores them.
@@ -159,7 +166,9 @@ impl Database {
     ) -> Result<(Client, Driver), Trouble> {
         if !self.is_pooled.load(Relaxed) {
             let mut own = config.clone();
-            own.options(format!("{} {}", config.get_options().unwrap_or_default(), settings.as_options()));
+            // The last value of a setting counts.
+            let of_user = config.get_options().unwrap_or_default();
+            own.options(format!("{KEEPALIVES} {of_user} {}", settings.as_options()));
             match unless_silent(patience, self.dial(own)).await {
                 Err(trouble) if is_refusal_of_options(&trouble) => self.met_pooler(),
                 dialled => return dialled,
@@ -257,6 +266,9 @@ fn is_refusal_of_options(trouble: &Trouble) -> bool {
     matches!(trouble.code(), "08P01" | "0A000") && trouble.message().contains("options")
 }
 
+/// The server ends a session whose client has been unreachable for 20 s, whether the session is idle or has sent something. By
+/// default that takes two hours, in which the session counts against the limit of connections.
+const KEEPALIVES: &str = "-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=2 -c tcp_keepalives_count=5 -c tcp_user_timeout=20000";
 /// Those of a login: one for TCP, three for TLS 1.2, and three for a password by SCRAM.
 const ROUND_TRIPS_MAX: u32 = 7;
 /// A node that is short of connections should say so within the time of a probe.

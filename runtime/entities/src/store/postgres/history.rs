@@ -2,6 +2,7 @@
 //!
 //! Each commit raises a *mark*: a counter in a row of `regatta_shards` with a negative shard, which only the owner of one shard
 //! writes. The next statement checks that the server still has it. A server loses the latest commits first, so one mark is enough.
+//! The kinds of a joint commit share its mark.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,8 +24,10 @@ struct Known {
 }
 
 /// Every server has the default.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Mark {
+    /// With `row`, the key of the counter.
+    pub(super) kind: &'static str,
     pub(super) row: i32,
     pub(super) count: i64,
 }
@@ -36,7 +39,8 @@ impl History {
 
     /// Whether the owner of a shard may hold state that the server has lost.
     pub(super) fn is_void(&self, kind: &'static str, shard: u32) -> bool {
-        self.0.lock().claims.get(&(kind, shard)) == Some(&None)
+        let known = self.0.lock();
+        known.lost_at.is_some() && known.claims.get(&(kind, shard)) == Some(&None)
     }
 
     pub(super) fn claimed(&self, kind: &'static str, shard: u32, epoch: Epoch) {

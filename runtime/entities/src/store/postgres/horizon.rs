@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_postgres::Row;
 
-use super::line::Line;
 use super::outbox_sql::OutboxQuery;
+use super::read_lines::ReadLines;
 use super::sql::Query;
 use super::value;
 use crate::store::StoreError;
@@ -37,12 +37,12 @@ struct Standing {
 
 impl Horizon {
     /// Asks the server, unless that was done a moment ago. A failure is not the caller's.
-    pub(super) async fn look(&self, line: &Line) {
+    pub(super) async fn look(&self, lines: &ReadLines) {
         if !self.take_turn() {
             return;
         }
         let looked = async {
-            let rows = line.query(Query::Outbox(OutboxQuery::Horizon), &[]).await?;
+            let rows = lines.query(Query::Outbox(OutboxQuery::Horizon), &[]).await?;
             rows.first().map_or(Ok(()), |row| self.note(row))
         };
         if let Err(error) = looked.await {

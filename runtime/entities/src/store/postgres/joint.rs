@@ -6,11 +6,12 @@ use tokio_postgres::types::ToSql;
 use super::history::Mark;
 use super::joint_sql::{Action, CLAUSES, Clause, JointQuery};
 use super::outbox::column;
+use super::outbox_sql::Tables;
 use super::session::Trouble;
 use super::sql::Query;
 use super::{Columns, Postgres, only};
 use crate::store::{
-    Change, JointCommit, JointStore, Part, Sharing, StoreError, StoreFuture, Table, Verdict, Write,
+    Change, Commit, JointCommit, JointStore, Part, Sharing, StoreError, StoreFuture, Table, Verdict, Write,
 };
 
 impl JointStore for Postgres {
@@ -25,11 +26,11 @@ impl JointStore for Postgres {
                 Err(trouble) if trouble.is_lock_timeout() => {
                     // This notes the locked rows, so that the next commit does not wait for them again.
                     for Part { kind, commits, writes, .. } in &commit.parts {
-                        let _noted = self.refuse_locked(kind, &Columns::of(commits), writes).await;
+                        let _noted = Box::pin(self.refuse_locked(kind, &Columns::of(commits), writes)).await;
                     }
                     Ok(Verdict::Refused)
                 }
-                Err(trouble) if trouble.is_of_a_row() => Ok(Verdict::Refused),
+                Err(trouble) if trouble.is_of_the_statement() => Ok(Verdict::Refused),
                 Err(trouble) => Err(trouble.into()),
             }
         })
@@ -51,17 +52,16 @@ impl Postgres {
         &self,
         JointCommit { parts, conditions }: &JointCommit,
     ) -> Result<Vec<Row>, Trouble> {
-        let fences: Vec<_> =
-            parts.iter().flat_map(|part| part.commits.iter().map(|it| (part.kind, it))).collect();
-        let marks = column(parts, |part| self.shared.history.mark(part.kind));
-        let of_fences: [&(dyn ToSql + Sync); 7] = [
+        let fences = Vec::from_iter(fences(parts));
+        let mut marks = column(parts, |part| self.shared.history.mark(part.kind));
+        marks.dedup();
+        let of_fences: [&(dyn ToSql + Sync); 6] = [
             &column(&fences, |(kind, _)| *kind),
             &column(&fences, |(_, commit)| commit.shard.cast_signed()),
             &column(&fences, |(_, commit)| commit.epoch.0.cast_signed()),
-            &column(parts, |part| part.kind),
+            &column(&marks, |mark| mark.kind),
             &column(&marks, |mark| mark.row),
             &column(&marks, |mark| mark.count),
-            &column(parts, marked_shard),
         ];
         let of_conditions: [&(dyn ToSql + Sync); 6] = [
             &column(conditions, |it| it.table as i32),
@@ -74,15 +74,15 @@ impl Postgres {
         let clauses = Clauses::of(parts);
 
         let used = (0..CLAUSES.len()).filter(|index| !clauses.0[*index].keys.is_empty());
-        let query = JointQuery::with(used, !conditions.is_empty());
+        let query = JointQuery::with(used, Tables::of(conditions.iter().map(|it| it.table)));
         let mut values = of_fences.to_vec();
-        if query.has_conditions {
+        if query.has_conditions() {
             values.extend(of_conditions);
         }
         for clause in query.clauses() {
             values.extend(&clauses.0[clause.index()].columns()[..clause.columns()]);
         }
-        self.commits.query_on_either(Query::Joint(query), &values).await
+        self.commits.query(Query::Joint(query), &values).await
     }
 
     fn verdict(&self, parts: &[Part], rows: &[Row]) -> Result<Verdict, StoreError> {
@@ -100,22 +100,20 @@ impl Postgres {
             return Ok(Verdict::Unmet(unmet.into_iter().map(|place| place as usize).collect()));
         }
 
-        // A check raises no marks, and lacks their columns.
-        if rows[0].len() > 4 {
-            let counts: Vec<i64> = only(rows, 5)?;
-            for (kind, count) in only::<Vec<&str>>(rows, 4)?.into_iter().zip(counts) {
-                if let Some(part) = parts.iter().find(|part| part.kind == kind) {
-                    history.committed(part.kind, Mark { row: -1 - marked_shard(part), count });
-                }
-            }
+        // A check raises no mark, and lacks its column.
+        if rows[0].len() > 4
+            && let Some((kind, first)) = fences(parts).next()
+        {
+            let mark = Mark { kind, row: -1 - first.shard.cast_signed(), count: only(rows, 4)? };
+            parts.iter().for_each(|part| history.committed(part.kind, mark));
         }
         Ok(Verdict::Applied)
     }
 }
 
-/// The shard whose mark a commit raises.
-fn marked_shard(part: &Part) -> i32 {
-    part.commits.first().map_or(0, |commit| commit.shard.cast_signed())
+/// Each shard with its kind. A commit raises the mark of the first.
+fn fences(parts: &[Part]) -> impl Iterator<Item = (&'static str, &Commit)> {
+    parts.iter().flat_map(|part| part.commits.iter().map(|commit| (part.kind, commit)))
 }
 
 /// The rows of each of [`CLAUSES`].

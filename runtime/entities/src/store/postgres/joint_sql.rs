@@ -1,13 +1,13 @@
 //! The statement of a joint commit.
 //!
-//! Each way to change a table is a *clause*, with an array for each of its columns. A clause costs time even without a row, so
-//! there is a statement for each set of clauses. Most rows are known to be new or to exist, and their clauses need no
-//! `ON CONFLICT`, which would look each row up twice and lock it.
-
-use std::fmt::Write;
+//! Each way to change a table is a *clause*, with an array for each of its columns. A clause costs time and locks its table even
+//! without a row, so there is a statement for each set of clauses. Most rows are known to be new or to exist, and their clauses
+//! need no `ON CONFLICT`, which would look each row up twice and lock it.
 
 use tokio_postgres::types::Type;
 
+use super::outbox_sql::Tables;
+use super::sql::{BY_KEY, all_changed};
 use crate::store::Table;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,8 @@ pub(super) enum Action {
 pub(super) struct JointQuery {
     /// A bit for each of [`CLAUSES`].
     clauses: u32,
-    pub(super) has_conditions: bool,
+    /// The tables that its conditions look at.
+    conditions: Tables,
 }
 
 impl Clause {
@@ -48,23 +49,35 @@ impl Clause {
         }
     }
 
-    /// The rows to update or delete are looked up one by one: a join that is planned while the table is small reads all rows.
-    fn text(self, first_parameter: usize) -> String {
-        let table = self.table.name();
+    /// A query of its rows, which has none unless the commit may write.
+    fn rows(self, first_parameter: usize) -> String {
         let names = ["of_kind", "home", "wanted", "new_value", "new_due"].into_iter().take(self.columns());
         let columns: Vec<_> =
             (first_parameter..).zip(names).map(|(at, name)| format!("unnest(${at}) AS {name}")).collect();
-        let rows = format!("SELECT {} WHERE (SELECT may_write FROM verdict)", columns.join(", "));
-        let place =
-            format!("(SELECT ctid FROM {table} WHERE kind = of_kind AND shard = home AND key = wanted)");
+        format!("SELECT {} FROM facts WHERE may_write", columns.join(", "))
+    }
 
+    /// An expression for the number of rows that it must change.
+    fn count(self, first_parameter: usize) -> String {
+        // A message or an effect is deleted only after it was found, but an operator can delete any key.
+        if self.action != Action::Delete || matches!(self.table, Table::Messages | Table::Effects) {
+            return format!("cardinality(${first_parameter})");
+        }
+        let rows = self.rows(first_parameter);
+        format!(
+            "(SELECT count(*) FROM ({rows}) AS asked WHERE (SELECT true FROM {} WHERE {BY_KEY}))",
+            self.table.name()
+        )
+    }
+
+    fn text(self, first_parameter: usize) -> String {
+        let table = self.table.name();
+        let rows = self.rows(first_parameter);
         match (self.action, self.table) {
             (Action::Insert, _) => format!("INSERT INTO {table} {rows}"),
-            (Action::Update, _) => format!(
-                "UPDATE {table} SET record = new_value, due_us = new_due
-                 FROM (SELECT {place} AS place, new_value, new_due FROM ({rows}) AS asked OFFSET 0) AS found
-                 WHERE ctid = place RETURNING true"
-            ),
+            (Action::Update, _) => {
+                format!("UPDATE {table} SET record = new_value, due_us = new_due FROM ({rows}) AS asked WHERE {BY_KEY}")
+            }
             (Action::Upsert, Table::Entities) => format!(
                 "INSERT INTO {table} {rows}
                  ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us"
@@ -73,34 +86,24 @@ impl Clause {
                 format!("INSERT INTO {table} {rows} ON CONFLICT (kind, shard, key) DO UPDATE SET value = excluded.value")
             }
             (Action::Delete, _) => {
-                format!("DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT {place} FROM ({rows}) AS asked))")
+                format!("DELETE FROM {table} USING ({rows}) AS asked WHERE {BY_KEY}")
             }
         }
     }
 }
 
 impl JointQuery {
-    /// A statement that has at least the clauses with these indices.
-    ///
-    /// A session keeps the plan of each statement. So large sets and sets with a rare clause are rounded up, which leaves fewer than 400.
-    pub(super) fn with(indices: impl Iterator<Item = usize>, has_conditions: bool) -> Self {
-        let exact = Self { clauses: indices.fold(0, |set, index| set | 1 << index), has_conditions };
-        let common = (1 << COMMON_CLAUSES) - 1;
-
-        // Without an outbox, the other tables may not exist.
-        if !has_conditions && exact.clauses().all(|clause| clause.table == Table::Entities) {
-            exact
-        } else if exact.clauses & !common != 0 {
-            Self { clauses: (1 << CLAUSES.len()) - 1, has_conditions: true }
-        } else if exact.clauses.count_ones() > EXACT_CLAUSES_MAX {
-            Self { clauses: common, has_conditions: true }
-        } else {
-            exact
-        }
+    /// The statement that has the clauses with these indices.
+    pub(super) fn with(indices: impl Iterator<Item = usize>, conditions: Tables) -> Self {
+        Self { clauses: indices.fold(0, |set, index| set | 1 << index), conditions }
     }
 
     pub(super) fn clauses(self) -> impl Iterator<Item = Clause> {
         (0..CLAUSES.len()).filter(move |index| self.clauses & 1 << index != 0).map(|index| CLAUSES[index])
+    }
+
+    pub(super) fn has_conditions(self) -> bool {
+        self.conditions != Tables::default()
     }
 
     /// Whether it only checks epochs and conditions.
@@ -114,8 +117,8 @@ impl JointQuery {
         const LONGS: Type = Type::INT8_ARRAY;
         const BYTES: Type = Type::BYTEA_ARRAY;
 
-        let mut types = vec![TEXTS, INTS, LONGS, TEXTS, INTS, LONGS, INTS];
-        if self.has_conditions {
+        let mut types = vec![TEXTS, INTS, LONGS, TEXTS, INTS, LONGS];
+        if self.has_conditions() {
             types.extend([INTS, TEXTS, INTS, BYTES, BYTES, BYTES]);
         }
         for clause in self.clauses() {
@@ -124,57 +127,57 @@ impl JointQuery {
         types
     }
 
-    /// Its parameters are the fences (`$1` to `$3`); for each kind its mark and a shard for the next mark (`$4` to `$7`); the
-    /// conditions, if it has any; and the columns of its clauses.
+    /// Its parameters are the fences (`$1` to `$3`), the marks of their kinds (`$4` to `$6`), the conditions if it has any, and the
+    /// columns of its clauses.
     ///
     /// It returns whether the server has the marks, whether all epochs are current, the places of the unmet conditions from 0,
-    /// whether the server syncs commits, and the kinds and counts of the new marks.
+    /// whether the server syncs commits, and the count of the new mark.
     pub(super) fn text(self) -> String {
         // The lock keeps a claim from passing between the check and the end of the transaction.
         let lock = if self.is_check() { "OFFSET 0" } else { "FOR SHARE" };
-        let unmet = if self.has_conditions { unmet() } else { "'{}'::int8[]".to_owned() };
-        let mut text = format!(
-            "WITH facts AS MATERIALIZED (
-                 SELECT NOT EXISTS (
-                     SELECT FROM (SELECT unnest($4) AS of_kind, unnest($5) AS home, unnest($6) AS known) AS marks
-                     WHERE known > coalesce((SELECT epoch FROM regatta_shards WHERE kind = of_kind AND shard = home), 0)
-                 ) AS is_whole, cardinality($1) = (
-                     SELECT count(*) FROM (SELECT unnest($1) AS of_kind, unnest($2) AS home, unnest($3) AS claimed) AS fences,
-                     LATERAL (SELECT FROM regatta_shards WHERE kind = of_kind AND shard = home AND epoch = claimed {lock}) AS owned
-                 ) AS is_owned, {unmet} AS unmet
-             ), verdict AS MATERIALIZED (
-                 SELECT is_whole AND is_owned AND cardinality(unmet) = 0 AS may_write FROM facts
-             )"
+        let unmet = if self.has_conditions() { unmet(self.conditions) } else { "'{}'::int8[]".to_owned() };
+        // The offset has each fact computed once.
+        let facts = format!(
+            "(SELECT NOT EXISTS (
+                 SELECT FROM (SELECT unnest($4) AS of_kind, unnest($5) AS home, unnest($6) AS known) AS marks
+                 WHERE known > coalesce((SELECT epoch FROM regatta_shards WHERE kind = of_kind AND shard = home), 0)
+             ) AS is_whole, cardinality($1) = (
+                 SELECT count(*) FROM (SELECT unnest($1) AS of_kind, unnest($2) AS home, unnest($3) AS claimed) AS fences,
+                 LATERAL (SELECT FROM regatta_shards WHERE kind = of_kind AND shard = home AND epoch = claimed {lock}) AS owned
+             ) AS is_owned, {unmet} AS unmet OFFSET 0) AS found"
         );
         if self.is_check() {
-            return format!("{text} SELECT {RESULT} FROM facts");
+            return format!("SELECT {RESULT} FROM {facts}");
         }
 
         let mut parameter = 1 + Self { clauses: 0, ..self }.types().len();
-        let mut all_updated = String::new();
+        let mut clauses = String::new();
+        let mut names = Vec::new();
+        let mut counts = Vec::new();
         for clause in self.clauses() {
             let name = format!("clause_{}", clause.index());
-            write!(text, ", {name} AS ({})", clause.text(parameter)).expect("a string takes any text");
-            if clause.action == Action::Update {
-                // Plain SQL cannot raise an error, but a cast can.
-                all_updated = format!(
-                    ", CASE WHEN (SELECT count(*) FROM {name}) = cardinality(${parameter}) OR NOT (SELECT may_write FROM verdict)
-                       THEN '0' ELSE 'a record to update is missing' END::int4"
-                );
-            }
+            clauses += &format!(", {name} AS ({} RETURNING true)", clause.text(parameter));
+            names.push(name);
+            counts.push(clause.count(parameter));
             parameter += clause.columns();
         }
+        let all_changed = all_changed(
+            names.iter().map(String::as_str).chain(["mark"]),
+            &format!("CASE WHEN may_write THEN 1 + {} ELSE 0 END", counts.join(" + ")),
+        );
         format!(
-            "{text}, marks AS (
-                 INSERT INTO regatta_shards SELECT unnest($4), -1 - unnest($7), 1 WHERE (SELECT may_write FROM verdict)
-                 ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING kind, epoch
+            "WITH facts AS MATERIALIZED (
+                 SELECT *, is_whole AND is_owned AND cardinality(unmet) = 0 AS may_write FROM {facts}
+             ){clauses}, mark AS (
+                 INSERT INTO regatta_shards SELECT $1[1], -1 - $2[1], 1 FROM facts WHERE may_write
+                 ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING epoch
              )
-             SELECT {RESULT}, ARRAY(SELECT kind FROM marks), ARRAY(SELECT epoch FROM marks){all_updated} FROM facts"
+             SELECT {RESULT}, (TABLE mark), {all_changed} FROM facts"
         )
     }
 }
 
-fn unmet() -> String {
+fn unmet(tables: Tables) -> String {
     let holds = |table: Table| {
         let name = table.name();
         let value = table.value_column();
@@ -186,11 +189,12 @@ fn unmet() -> String {
              ) "
         )
     };
-    let cases = [Table::Messages, Table::Entities].map(holds).concat();
+    let cases: String = tables.iter().map(holds).collect();
     format!(
         "ARRAY(
-             SELECT place - 1
-             FROM unnest($8, $9, $10, $11, $12, $13) WITH ORDINALITY AS asked (source, of_kind, home, low, high, expected, place)
+             SELECT place::int8 - 1 FROM (
+                 SELECT unnest($7), unnest($8), unnest($9), unnest($10), unnest($11), unnest($12), generate_subscripts($7, 1)
+             ) AS asked (source, of_kind, home, low, high, expected, place)
              WHERE NOT coalesce(CASE source {cases}END, expected IS NULL)
          )"
     )
@@ -200,7 +204,6 @@ const fn clause(action: Action, table: Table) -> Clause {
     Clause { table, action }
 }
 
-/// Those of ordinary calls, messages and effects come first.
 pub(super) const CLAUSES: [Clause; 16] = [
     clause(Action::Insert, Table::Entities),
     clause(Action::Update, Table::Entities),
@@ -219,7 +222,4 @@ pub(super) const CLAUSES: [Clause; 16] = [
     clause(Action::Upsert, Table::Requests),
     clause(Action::Delete, Table::Requests),
 ];
-const COMMON_CLAUSES: usize = 8;
-/// A statement with more has most of the common ones anyway.
-const EXACT_CLAUSES_MAX: u32 = 4;
 const RESULT: &str = "is_whole, is_owned, unmet, current_setting('synchronous_commit') <> 'off'";

@@ -26,10 +26,10 @@ pub(super) struct Line {
 }
 
 /// Counts a query until it ends or is dropped.
-struct Counted<'a>(&'a Line);
+pub(super) struct Counted<'a>(&'a Line);
 
 impl<'a> Counted<'a> {
-    fn on(line: &'a Line) -> Self {
+    pub(super) fn on(line: &'a Line) -> Self {
         line.queries.fetch_add(1, SeqCst);
         Self(line)
     }
@@ -136,7 +136,8 @@ impl Line {
             if trouble.reveals_pooler() {
                 database.met_pooler();
             }
-            if !trouble.is_lock_timeout() {
+            let is_session_sound = trouble.is_lock_timeout() || trouble.is_of_the_statement();
+            if !is_session_sound || identity::is_changed(trouble) {
                 self.connection.discard(session);
             }
         })

@@ -6,8 +6,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::line::{Line, PATIENCE};
+use super::line::PATIENCE;
 use super::outbox::column;
+use super::read_lines::ReadLines;
 use super::sql::Query;
 use super::value;
 use crate::store::{Epoch, StoreError};
@@ -42,7 +43,7 @@ impl Loads {
 
     pub(super) async fn load(
         &self,
-        line: &Line,
+        lines: &ReadLines,
         kind: &'static str,
         shard: u32,
         key: &str,
@@ -52,7 +53,7 @@ impl Loads {
             let (answer, answered) = oneshot::channel();
             self.waiting.lock().push(Wanted { kind, shard, key: key.into(), answer });
             // Without an answer, the load that was to read for this one has been dropped.
-            if let Some(loaded) = self.read_until(answered, deadline, line).await {
+            if let Some(loaded) = self.read_until(answered, deadline, lines).await {
                 return loaded;
             }
         }
@@ -63,7 +64,7 @@ impl Loads {
         &self,
         mut answered: oneshot::Receiver<Result<Loaded, StoreError>>,
         deadline: Instant,
-        line: &Line,
+        lines: &ReadLines,
     ) -> Option<Result<Loaded, StoreError>> {
         loop {
             let _turn = tokio::select! {
@@ -79,7 +80,7 @@ impl Loads {
                 // The other turn has this load.
                 break;
             }
-            read(line, batch).await;
+            read(lines, batch).await;
         }
         answered.await.ok()
     }
@@ -92,11 +93,11 @@ impl Loads {
     }
 }
 
-async fn read(line: &Line, batch: Vec<Wanted>) {
+async fn read(lines: &ReadLines, batch: Vec<Wanted>) {
     let kinds = column(&batch, |wanted| wanted.kind);
     let shards = column(&batch, |wanted| wanted.shard.cast_signed());
     let keys = column(&batch, |wanted| &wanted.key[..]);
-    let rows = line.query(Query::Load, &[&kinds, &shards, &keys]).await.map_err(StoreError::from);
+    let rows = lines.query(Query::Load, &[&kinds, &shards, &keys]).await.map_err(StoreError::from);
 
     for (index, wanted) in batch.into_iter().enumerate() {
         let loaded = || {

@@ -49,8 +49,7 @@ impl Postgres {
     }
 
     async fn refuse_locked_keys(&self, kind: &'static str, columns: &Columns<'_>) -> Result<(), StoreError> {
-        let rows =
-            self.commits.query_on_either(Query::Locked, &[&kind, &columns.homes, &columns.keys]).await?;
+        let rows = self.commits.query(Query::Locked, &[&kind, &columns.homes, &columns.keys]).await?;
         let keys: Vec<Arc<str>> = texts(&rows)?.into_iter().map(Arc::from).collect();
         remember(&self.shared.locked.keys, kind, |key| columns.keys.contains(&key.as_bytes()), &keys);
 
@@ -70,7 +69,7 @@ impl Postgres {
         ];
 
         let mut rows = Vec::new();
-        for found in self.commits.query_on_either(Query::Outbox(query), &columns).await? {
+        for found in self.commits.query(Query::Outbox(query), &columns).await? {
             let write = writes.get(value::<i64>(&found, 0)? as usize);
             rows.extend(write.map(|write| (write.table, write.key.clone())));
         }

@@ -1,11 +1,13 @@
 //! A store in PostgreSQL.
 //!
-//! A commit is one statement, so the server finishes it without its client.
+//! A commit is one statement, so the server finishes it without its client. The statement counts the rows that it has changed, and
+//! fails unless those are all: PostgreSQL silently skips a row that another session has replaced, or that a trigger refuses.
 //!
 //! | File | Its one job |
 //! |---|---|
 //! | `line`, `spare` | runs the store's statements on one connection; an optional line beside a necessary one |
-//! | `connection`, `session` | a connection that is made again after a failure; one that was made, with or without a pooler |
+//! | `commit_lines`, `read_lines` | chooses the line for a commit; for a read |
+//! | `connection`, `session`, `pooler` | a connection that is made again after a failure; one that was made; its requests through a pooler |
 //! | `database`, `hosts` | how connections are made, and where they lead |
 //! | `shortage` | closes the optional connections when they are idle, or the server has no room |
 //! | `facts`, `identity` | what a new session finds; keeps a client with its store |
@@ -18,11 +20,13 @@
 //! | `locks` | finds the rows of a commit that another session has locked |
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
+//! | `pool`, `upserts` | the connections for that SQL; merges its upserts |
 //! | `replay` | repeats the SQL of a simulated store |
 //! | `refusal` | the remedies for refusals, and which of them no wait cures |
 //! | `libpq`, `keywords` | settings as libpq reads them; those that the client lacks (feature `postgres-tls`, as the two below) |
 //! | `tls`, `verifier` | the settings of TLS; which certificates of a server are accepted |
 
+mod commit_lines;
 mod connection;
 mod database;
 mod escape;
@@ -42,6 +46,9 @@ mod loads;
 mod locks;
 mod outbox;
 mod outbox_sql;
+mod pool;
+mod pooler;
+mod read_lines;
 mod refusal;
 #[cfg(all(feature = "simulated", feature = "sqlite"))]
 mod replay;
@@ -53,6 +60,7 @@ mod sql;
 mod statements;
 #[cfg(feature = "postgres-tls")]
 mod tls;
+mod upserts;
 mod values;
 #[cfg(feature = "postgres-tls")]
 mod verifier;
@@ -67,6 +75,7 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::{FromSql, ToSql};
 use tokio_postgres::{Config, NoTls, Row, Socket};
 
+use self::commit_lines::CommitLines;
 use self::connection::Need;
 use self::database::Database;
 use self::history::{History, Mark};
@@ -74,18 +83,21 @@ use self::horizon::Horizon;
 use self::line::Line;
 use self::loads::Loads;
 use self::locks::Locked;
+use self::pool::Pool;
+use self::read_lines::ReadLines;
 use self::roster::RosterQuery;
 use self::session::Trouble;
 use self::spare::Spare;
 use self::sql::{Query, Settings};
-use self::statements::Pool;
+use self::upserts::Merger;
+use super::checkpoints::Checkpoints;
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
 use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure. It needs two connections, which clones share, one more for a roster,
-/// and one for projections and queries. Up to seven further connections only add speed. It opens them when work would wait, closes
+/// and one for projections and queries. Up to 13 further connections only add speed. It opens them when work would wait, closes
 /// them after 10 s without use, and does without them if the server is short of connections. They may lead through PgBouncer, in
 /// either mode.
 ///
@@ -95,7 +107,7 @@ use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 /// Of several hosts or addresses, it uses one that takes writes, and stays with it until it fails. Each has 2 s for each answer
 /// during a dial, or a `connect_timeout` of up to 4 s. A single server has 4 s, or a longer `connect_timeout`.
 ///
-/// Behind a pooler, the server has to plan a statement each time it runs.
+/// Behind a pooler, the server has to plan a statement each time it runs, unless that is PgBouncer with `max_prepared_statements`.
 ///
 /// If one connection does not answer for 5 s, the store replaces all of them. While a server waits for its synchronous
 /// replica, the replaced sessions stay open there, so they can pile up.
@@ -120,12 +132,8 @@ use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 pub struct Postgres {
     /// Claims can wait for a lock, and commits for the disk. Reads wait for neither.
     claims: Arc<Spare>,
-    /// On one line, commits would follow each other.
-    commits: Arc<Spare>,
-    reads: Arc<Line>,
-    /// Many readers of the feed, and the count of a large backlog, hold up nothing else.
-    feeds: Arc<Spare>,
-    counts: Arc<Spare>,
+    commits: Arc<CommitLines>,
+    reads: Arc<ReadLines>,
     /// The renewal of the lease waits for nothing else.
     roster: Arc<Line>,
     shared: Arc<Shared>,
@@ -140,9 +148,9 @@ struct Shared {
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
     has_seen_mark: AtomicBool,
-    /// Whether the last count of the backlog has taken long.
-    is_count_slow: AtomicBool,
+    checkpoints: Checkpoints,
     pool: Pool,
+    merger: Merger,
     sharing: Sharing,
 }
 
@@ -167,10 +175,8 @@ impl Postgres {
         let line = |settings| Arc::new(Line::new(&database, settings, Need::Necessary));
         let writes = line(COMMITS);
         let claims = Arc::new(Spare::beside(&writes, CLAIMS).with_lock_waits(LOCK_WAITS));
-        let commits = Arc::new(Spare::beside(&writes, COMMITS));
-        let reads = line(READS);
-        let feeds = Arc::new(Spare::beside(&reads, READS));
-        let counts = Arc::new(Spare::beside(&reads, READS));
+        let commits = Arc::new(CommitLines::beside(&writes, COMMITS));
+        let reads = Arc::new(ReadLines::new(&database));
         let roster = line(CLAIMS);
         let shared = Shared {
             history: History::default(),
@@ -179,12 +185,13 @@ impl Postgres {
             locked: Locked::default(),
             is_lax: false.into(),
             has_seen_mark: false.into(),
-            is_count_slow: false.into(),
+            checkpoints: Checkpoints::default(),
             pool: Pool::new(&database),
+            merger: Merger::default(),
             sharing: Sharing::default(),
             database,
         };
-        Self { claims, commits, reads, feeds, counts, roster, shared: Arc::new(shared) }
+        Self { claims, commits, reads, roster, shared: Arc::new(shared) }
     }
 
     /// Asks for the password before each connection, for tokens that expire. This applies to all clones.
@@ -221,10 +228,10 @@ impl Postgres {
         let epochs: Vec<i64> = commits.iter().map(|commit| commit.epoch.0.cast_signed()).collect();
 
         let columns = Columns::of(&commits);
-        let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
+        let fence: [&(dyn ToSql + Sync); 6] = [&kind, &shards, &epochs, &mark.row, &mark.count, &mark.kind];
         let is_check = columns.keys.is_empty() && parameters.is_empty();
         let rows = if is_check {
-            self.commits.query_on_either(Query::Check, &fence).await?
+            self.commits.query(Query::Check, &fence).await?
         } else {
             let values =
                 [&fence[..], &[&columns.homes, &columns.keys, &columns.records, &columns.dues], parameters]
@@ -239,12 +246,12 @@ impl Postgres {
         }
         self.note_syncing(only(&rows, 2)?);
         if !is_check && !accepted.is_empty() {
-            history.committed(kind, Mark { row: only(&rows, 3)?, count: only(&rows, 4)? });
+            history.committed(kind, Mark { kind, row: only(&rows, 3)?, count: only(&rows, 4)? });
         }
 
         // The refusal may be that of a server which is no longer the primary.
         if accepted.len() < shards.len() {
-            self.commits.reset_both();
+            self.commits.reset();
         }
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
@@ -286,14 +293,14 @@ impl Postgres {
         }
 
         for _ in 1..LOCK_WAITS {
-            match self.commits.query_on_either(query, values).await {
+            match self.commits.query(query, values).await {
                 Err(trouble) if trouble.is_lock_timeout() => {
                     self.refuse_locked(kind, columns, writes).await?;
                 }
-                result => return Ok(result?),
+                result => return result.map_err(refusal::of_commit),
             }
         }
-        Ok(self.commits.query_on_either(query, values).await?)
+        self.commits.query(query, values).await.map_err(refusal::of_commit)
     }
 }
 
@@ -330,7 +337,7 @@ impl Store for Postgres {
 
         // After a fail-over, the lines may lead to different servers.
         if loaded.epoch < claimed {
-            self.reads.connection.reset();
+            self.reads.reset();
             return Err(StoreError::new(
                 "the server lacks a claim that was committed: it is no longer the primary, or has lost data",
             ));
@@ -461,7 +468,5 @@ const LAX: &str =
 const CLAIMS: Settings = Settings { lock_timeout: "1s" };
 /// A locked row must not hold up the other keys of its batch for long.
 const COMMITS: Settings = Settings { lock_timeout: "100ms" };
-/// Below the second after which the server ends one party to a deadlock, which could be a restore.
-const READS: Settings = Settings { lock_timeout: "800ms" };
 /// How often a statement waits for a lock on the line of commits. That amounts to the one wait of a claim.
 const LOCK_WAITS: u32 = 10;

@@ -1,10 +1,7 @@
 //! The outbox in PostgreSQL.
 
 use std::ops::Range;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
-use tokio::time::Instant;
 use tokio_postgres::types::ToSql;
 
 use super::history::Mark;
@@ -43,13 +40,14 @@ impl OutboxStore for Postgres {
                 Tables::of(writes.iter().filter(|write| write.value.is_some()).map(|write| write.table));
             let deletes =
                 Tables::of(writes.iter().filter(|write| write.value.is_none()).map(|write| write.table));
-            let columns: [&(dyn ToSql + Sync); 6] = [
+            let columns: [&(dyn ToSql + Sync); 7] = [
                 &column(&writes, |write| write.fence.cast_signed()),
                 &column(&writes, |write| write.table as i32),
                 &column(&writes, |write| &*write.kind),
                 &column(&writes, |write| write.shard.cast_signed()),
                 &column(&writes, |write| &write.key[..]),
                 &column(&writes, |write| write.value.as_deref()),
+                &column(&writes, |write| write.must_exist),
             ];
             self.commit_by(
                 Query::Outbox(OutboxQuery::Commit { puts, deletes }),
@@ -79,16 +77,7 @@ impl OutboxStore for Postgres {
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
         Box::pin(async move {
             let max = i64::try_from(max).unwrap_or(i64::MAX);
-            let query = Query::Outbox(OutboxQuery::Backlog);
-            let begun = Instant::now();
-            let rows = if self.shared.is_count_slow.load(Relaxed) {
-                self.counts.query(query, &[&max]).await
-            } else {
-                self.reads.query(query, &[&max]).await
-            };
-            self.shared.is_count_slow.store(begun.elapsed() > COUNT_SLOW, Relaxed);
-
-            let rows = rows?;
+            let rows = self.reads.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
             // Every host with an outbox counts regularly, so this needs no task of its own.
             self.shared.horizon.look(&self.reads).await;
             Ok(only::<i64>(&rows, 0)?.cast_unsigned())
@@ -109,7 +98,7 @@ impl Postgres {
         let mark = if may_lag { Mark::default() } else { self.shared.history.mark(kind) };
 
         let query = Query::Outbox(OutboxQuery::Read(Tables::of(spans.iter().map(|span| span.table))));
-        let values: [&(dyn ToSql + Sync); 9] = [
+        let values: [&(dyn ToSql + Sync); 10] = [
             &kind,
             &column(spans, |span| span.table as i32),
             &column(spans, |span| span.shard.cast_signed()),
@@ -119,10 +108,11 @@ impl Postgres {
             &i64::try_from(bytes_max).unwrap_or(i64::MAX),
             &mark.row,
             &mark.count,
+            &mark.kind,
         ];
 
         let read = if may_lag {
-            self.feeds.query_if_crowded(query, &values).await?
+            self.reads.query_feed(query, &values).await?
         } else {
             self.reads.query(query, &values).await?
         };
@@ -131,7 +121,7 @@ impl Postgres {
         for row in read {
             let index = usize::try_from(value::<i64>(&row, 0)? - 1);
             let Some(rows) = index.ok().and_then(|index| found.get_mut(index)) else {
-                self.reads.connection.reset();
+                self.reads.reset();
                 return Err(StoreError::new(
                     "the server lacks a commit: it is no longer the primary, or has lost data",
                 ));
@@ -148,6 +138,3 @@ impl Postgres {
 pub(super) fn column<'a, T, V>(items: &'a [T], field: impl Fn(&'a T) -> V) -> Vec<V> {
     items.iter().map(field).collect()
 }
-
-/// A count that takes longer would noticeably delay the loads behind it, so the next one gets its own connection.
-const COUNT_SLOW: Duration = Duration::from_millis(100);

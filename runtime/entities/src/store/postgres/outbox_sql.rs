@@ -3,7 +3,7 @@
 use tokio_postgres::types::Type;
 
 use super::horizon::HORIZON;
-use super::sql::{self, Query};
+use super::sql::{self, BY_KEY, Query, Writes};
 use crate::store::Table;
 use crate::store::sql::PROJECTION_ROWS;
 
@@ -31,7 +31,7 @@ impl Tables {
         Self(tables.fold(0, |set, table| set | 1 << table as u8))
     }
 
-    fn iter(self) -> impl Iterator<Item = Table> {
+    pub(super) fn iter(self) -> impl Iterator<Item = Table> {
         let all = Table::OF_OUTBOX.iter().copied().chain([Table::Entities]);
         all.filter(move |table| self.0 & 1 << *table as u8 != 0)
     }
@@ -45,10 +45,11 @@ impl OutboxQuery {
             Self::Format | Self::Migrate | Self::Enabled | Self::Horizon => Vec::new(),
             Self::Locked(_) => vec![NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES],
             Self::Enable | Self::ProjectionRows => vec![Type::TEXT],
-            Self::Commit { .. } => {
-                [&*Query::Commit.types(), &[NUMBERS, NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES, BYTES]]
-                    .concat()
-            }
+            Self::Commit { .. } => [
+                &*Query::Commit.types(),
+                &[NUMBERS, NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES, BYTES, Type::BOOL_ARRAY],
+            ]
+            .concat(),
             Self::Read(_) => {
                 vec![
                     Type::TEXT,
@@ -60,6 +61,7 @@ impl OutboxQuery {
                     Type::INT8,
                     Type::INT4,
                     Type::INT8,
+                    Type::TEXT,
                 ]
             }
             Self::LastEvents => vec![Type::TEXT, Type::INT4, Type::INT4],
@@ -75,10 +77,7 @@ impl OutboxQuery {
                 "INSERT INTO regatta_outboxes VALUES ($1) ON CONFLICT DO NOTHING RETURNING kind".to_owned()
             }
             Self::Enabled => ENABLED.to_owned(),
-            Self::Commit { puts, deletes } => {
-                let parts: String = puts.iter().map(put).chain(deletes.iter().map(delete)).collect();
-                sql::commit(&format!("{WRITES}{parts}"))
-            }
+            Self::Commit { puts, deletes } => sql::commit(&writes(puts, deletes)),
             Self::Locked(tables) => locked(tables),
             Self::Read(tables) => read(tables),
             Self::LastEvents => LAST_EVENTS.to_owned(),
@@ -113,28 +112,41 @@ fn migrate() -> String {
     )
 }
 
+fn writes(puts: Tables, deletes: Tables) -> Writes {
+    let mut parts = WRITES.to_owned();
+    let mut names = Vec::new();
+    for statement in puts.iter().map(put).chain(deletes.iter().map(delete)) {
+        let name = format!("write_{}", names.len());
+        parts += &format!(", {name} AS ({statement} RETURNING true)");
+        names.push(name);
+    }
+
+    let or_exists = |table: Table| {
+        format!(" OR target = {} AND (SELECT true FROM {} WHERE {BY_KEY})", table as i32, table.name())
+    };
+    let or_exists: String = deletes.iter().map(or_exists).collect();
+    Writes {
+        parts,
+        names,
+        plus_rows: format!(
+            "+ (SELECT count(*) FROM writes WHERE new_value IS NOT NULL OR must_exist{or_exists})"
+        ),
+    }
+}
+
 fn put(table: Table) -> String {
     let name = table.name();
     let number = table as i32;
     format!(
-        ", put_{number} AS (
-            INSERT INTO {name} SELECT kind, shard, key, value FROM writes WHERE target = {number} AND value IS NOT NULL
-            ON CONFLICT (kind, shard, key) DO UPDATE SET value = excluded.value
-        )"
+        "INSERT INTO {name} SELECT of_kind, home, wanted, new_value FROM writes WHERE target = {number} AND new_value IS NOT NULL
+         ON CONFLICT (kind, shard, key) DO UPDATE SET value = excluded.value"
     )
 }
 
 fn delete(table: Table) -> String {
     let name = table.name();
     let number = table as i32;
-    format!(
-        ", delete_{number} AS (
-            DELETE FROM {name} WHERE ctid = ANY (ARRAY(
-                SELECT (SELECT ctid FROM {name} WHERE kind = writes.kind AND shard = writes.shard AND key = writes.key)
-                FROM writes WHERE target = {number} AND value IS NULL
-            ))
-        )"
-    )
+    format!("DELETE FROM {name} USING writes WHERE target = {number} AND new_value IS NULL AND {BY_KEY}")
 }
 
 /// Returns the places of the rows that exist and cannot be locked, from 0.
@@ -174,7 +186,7 @@ fn read(tables: Tables) -> String {
                  LATERAL ({selects}) AS found
          ) AS summed WHERE total - length(key) - length(value) < $7
          UNION ALL
-         SELECT 0, NULL, NULL WHERE $9 > coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $8), 0)"
+         SELECT 0, NULL, NULL WHERE $9 > coalesce((SELECT epoch FROM regatta_shards WHERE kind = $10 AND shard = $8), 0)"
     )
 }
 
@@ -187,7 +199,7 @@ END IF";
 pub(super) const PROJECTIONS: &str =
     "CREATE TABLE regatta_projections (name text PRIMARY KEY, checkpoint bytea NOT NULL)";
 const WRITES: &str = ", writes AS (
-    SELECT * FROM unnest($10, $11, $12, $13, $14, $15) AS asked (fence, target, kind, shard, key, value)
+    SELECT * FROM unnest($11, $12, $13, $14, $15, $16, $17) AS asked (fence, target, of_kind, home, wanted, new_value, must_exist)
     WHERE fence IN (SELECT shard FROM owned)
 )";
 const ENABLED: &str =

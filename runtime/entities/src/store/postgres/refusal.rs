@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio_postgres::Error;
 
 use super::session::Trouble;
+use super::sql::ROW_UNCHANGED;
 use crate::store::contract::StoreError;
 
 pub(super) fn explain(error: &Error) -> StoreError {
@@ -17,6 +18,18 @@ pub(super) fn explain(error: &Error) -> StoreError {
     match remedy {
         Some(remedy) => StoreError::new(format!("{plain}; {remedy}")).lasting(),
         None => plain,
+    }
+}
+
+/// Tells apart the failure of a commit that only some of its rows may have caused.
+pub(super) fn of_commit(trouble: Trouble) -> StoreError {
+    if trouble.message().contains(ROW_UNCHANGED) {
+        StoreError::row_unchanged()
+    } else if trouble.is_of_a_row() {
+        // The details would show the row, and so a user's state.
+        StoreError::new(trouble.message()).because_of_some_rows()
+    } else {
+        trouble.into()
     }
 }
 
@@ -42,7 +55,7 @@ pub(super) fn of_full_pool(waited: Duration) -> Trouble {
     )))
 }
 
-const NEEDED: &str = "each node uses up to 11 connections";
+const NEEDED: &str = "each node needs 4 connections, and uses about 7 when it is busy";
 
 /// By SQLSTATE.
 fn of_server(state: &str) -> Option<&'static str> {

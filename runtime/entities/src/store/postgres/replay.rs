@@ -5,7 +5,8 @@ use tokio_postgres::error::Severity;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error, Row};
 
-use super::statements::{SETTINGS, USUAL_PLANS, execute, start};
+use super::pool::{SETTINGS, USUAL_PLANS};
+use super::statements::{execute, start};
 use super::{Postgres, outbox_sql, value, values};
 use crate::store::replay::difference::Report;
 use crate::store::replay::log::Step;

@@ -1,11 +1,10 @@
 //! One connection, and how a statement with its settings is run on it.
 //!
 //! A session of our own gets its settings when it starts, and prepares each statement once. Behind a pooler, each statement may meet
-//! another session of the server, which others use too. So it is sent as a transaction with local settings, and without a name.
+//! another session of the server, which others use too. So it is sent as a transaction with local settings. It is prepared
+//! only if the pooler repeats that in each session of the server.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -16,13 +15,16 @@ use tokio_postgres::{Client, Error, Row, Statement};
 
 use super::hosts::Place;
 use super::identity::Guard;
+use super::pooler::Pooler;
 use super::refusal;
 use super::sql::Query;
 use crate::store::contract::StoreError;
 
 pub(super) struct Session {
     pub(super) client: Client,
-    mode: Mode,
+    pooler: Option<Pooler>,
+    /// The statements that are prepared, each at its first use.
+    statements: Mutex<BTreeMap<Query, Statement>>,
     pub(super) guard: Guard,
     pub(super) place: Place,
     /// How often a connection had turned out to be silent when it was made.
@@ -30,13 +32,6 @@ pub(super) struct Session {
     /// The queries that have ended. A server that is only slow goes on answering.
     pub(super) answers: AtomicU64,
     _driver: Driver,
-}
-
-enum Mode {
-    /// The statements that are prepared, each at its first use.
-    Own(Mutex<BTreeMap<Query, Statement>>),
-    /// What begins a transaction. The lock keeps the three parts of each together.
-    Pooled(String, Mutex<()>),
 }
 
 /// The task of a connection. Dropping this closes the socket, even if the server is silent.
@@ -57,67 +52,93 @@ pub(super) enum Trouble {
 }
 
 impl Session {
-    /// `pooled` begins each transaction behind a pooler. Without it, the session is taken for its own.
     pub(super) fn new(
         (client, driver): (Client, Driver),
-        pooled: Option<String>,
+        pooler: Option<Pooler>,
         guard: Guard,
         place: Place,
         silences: u64,
     ) -> Self {
-        let mode = match pooled {
-            Some(begin) => Mode::Pooled(begin, Mutex::default()),
-            None => Mode::Own(Mutex::default()),
-        };
-        Self { client, mode, guard, place, silences, answers: AtomicU64::new(0), _driver: driver }
+        let statements = Mutex::default();
+        Self {
+            client,
+            pooler,
+            statements,
+            guard,
+            place,
+            silences,
+            answers: AtomicU64::new(0),
+            _driver: driver,
+        }
     }
 
     /// Whether no pooler is in between.
     pub(super) const fn is_own(&self) -> bool {
-        matches!(self.mode, Mode::Own(_))
+        self.pooler.is_none()
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.client.is_closed()
     }
 
+    /// Runs a query as a transaction of its own.
     pub(super) async fn run(&self, query: Query, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, Error> {
-        let (begin, turn) = match &self.mode {
-            Mode::Own(statements) => {
-                return self.client.query(&self.prepared(statements, query).await?, values).await;
-            }
-            Mode::Pooled(begin, turn) => (begin, turn),
-        };
-
-        // The first poll sends all three, so the server finishes the transaction without its client.
-        let typed: Vec<_> = values.iter().copied().zip(query.types().iter().cloned()).collect();
-        let text = query.text(self.guard);
-        let mut all = pin!(futures_util::future::join3(
-            self.client.batch_execute(begin),
-            self.client.query_typed(&text, &typed),
-            self.client.batch_execute("COMMIT"),
-        ));
-        let (begun, rows, committed) = poll_fn(|poller| {
-            let _together = turn.lock();
-            all.as_mut().poll(poller)
-        })
-        .await;
-
-        let rows = begun.and(rows)?;
-        committed.map(|()| rows)
+        let prepared = self.statements.lock().get(&query).cloned();
+        match prepared {
+            Some(statement) if self.is_own() => self.client.query(&statement, values).await,
+            // Boxed, because each caller moves this future, and the usual case needs only a small one.
+            _ => Box::pin(self.run_through(self.pooler.as_ref(), query, values)).await,
+        }
     }
 
-    async fn prepared(
+    pub(super) async fn run_within_transaction(
         &self,
-        statements: &Mutex<BTreeMap<Query, Statement>>,
         query: Query,
-    ) -> Result<Statement, Error> {
-        if let Some(statement) = statements.lock().get(&query) {
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Error> {
+        self.run_through(None, query, values).await
+    }
+
+    async fn run_through(
+        &self,
+        pooler: Option<&Pooler>,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Error> {
+        if self.pooler.as_ref().is_some_and(|pooler| !pooler.tracks_statements) {
+            let typed: Vec<_> = values.iter().copied().zip(query.types().iter().cloned()).collect();
+            return self.send(pooler, self.client.query_typed(&query.text(self.guard), &typed)).await;
+        }
+
+        let statement = self.prepared(pooler, query).await?;
+        self.send(pooler, self.client.query(&statement, values)).await
+    }
+
+    async fn prepared(&self, pooler: Option<&Pooler>, query: Query) -> Result<Statement, Error> {
+        if let Some(statement) = self.statements.lock().get(&query) {
             return Ok(statement.clone());
         }
-        let statement = self.client.prepare_typed(&query.text(self.guard), &query.types()).await?;
-        statements.lock().insert(query, statement.clone());
+        // Preparing takes locks, so it needs the settings too.
+        let statement =
+            self.send(pooler, self.client.prepare_typed(&query.text(self.guard), &query.types())).await?;
+
+        let mut statements = self.statements.lock();
+        if statements.len() >= STATEMENTS_MAX {
+            statements.clear();
+        }
+        statements.insert(query, statement.clone());
         Ok(statement)
+    }
+
+    async fn send<T>(
+        &self,
+        pooler: Option<&Pooler>,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        match pooler {
+            Some(pooler) => Box::pin(pooler.in_transaction(&self.client, request)).await,
+            None => request.await,
+        }
     }
 }
 
@@ -138,9 +159,18 @@ impl Trouble {
     }
 
     /// Whether the statement was rolled back for something that may concern only one of its rows. These classes of SQLSTATE are
-    /// those of bad data, a constraint, a missing privilege, a size limit and a trigger.
+    /// those of a row that occurs twice, bad data, a constraint, a size limit and a trigger.
     pub(super) fn is_of_a_row(&self) -> bool {
-        matches!(self.code().get(..2), Some("22" | "23" | "42" | "54" | "P0"))
+        let Self::Server(error) = self else { return false };
+        // A row policy has the code of a missing privilege, and a trigger can raise any code. The server's function tells them apart.
+        let function = error.as_db_error().and_then(|error| error.routine());
+        matches!(self.code().get(..2), Some("21" | "22" | "23" | "54" | "P0"))
+            || matches!(function, Some("ExecWithCheckOptions" | "exec_stmt_raise"))
+    }
+
+    /// The same, or for something that concerns one of its tables, such as a missing privilege.
+    pub(super) fn is_of_the_statement(&self) -> bool {
+        self.is_of_a_row() || self.code().starts_with("42") && !self.reveals_pooler()
     }
 
     /// Whether a prepared statement is lost or mixed up, as behind a pooler that passes settings on. It has had no effect then.
@@ -176,3 +206,6 @@ impl From<Trouble> for StoreError {
         }
     }
 }
+
+/// The server keeps a plan for each. Joint commits have thousands of forms, of which a service uses some dozens.
+const STATEMENTS_MAX: usize = 400;

@@ -12,7 +12,7 @@ use tokio_postgres::types::ToSql;
 
 use super::connection::Need;
 use super::identity;
-use super::line::{Line, within_patience};
+use super::line::{Counted, Line, within_patience};
 use super::session::{Session, Trouble};
 use super::sql::{Query, Settings};
 
@@ -67,17 +67,9 @@ impl Spare {
         }
     }
 
-    /// Runs a query on the line that has fewer.
-    pub(super) async fn query_on_either(
-        &self,
-        query: Query,
-        values: &[&(dyn ToSql + Sync)],
-    ) -> Result<Vec<Row>, Trouble> {
-        if self.own.queries() < self.necessary.queries() {
-            self.query(query, values).await
-        } else {
-            self.necessary.query(query, values).await
-        }
+    /// The number of queries that run on the optional line, or wait for its dial.
+    pub(super) fn queries(&self) -> usize {
+        self.own.queries()
     }
 
     /// Runs a short query on the necessary line, unless another such query is there already.
@@ -103,6 +95,7 @@ impl Spare {
             return Ok(Some(session));
         }
 
+        let _waiting = Counted::on(&self.own);
         // The server may have room for only one more.
         self.necessary.connect().await?;
         tokio::select! {

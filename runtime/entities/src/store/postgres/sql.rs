@@ -8,6 +8,7 @@ use super::identity::Guard;
 use super::joint_sql::JointQuery;
 use super::outbox_sql::OutboxQuery;
 use super::roster::RosterQuery;
+use super::upserts::NOT_PLAIN;
 
 /// A statement of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +23,7 @@ pub(super) enum Query {
     Due,
     Keys,
     Kinds,
+    NotPlain,
     Joint(JointQuery),
     Outbox(OutboxQuery),
     Roster(RosterQuery),
@@ -35,10 +37,11 @@ impl Query {
             Self::Outbox(query) => return query.types().into(),
             Self::Roster(query) => query.types(),
             Self::EndStalled | Self::Kinds => &[],
+            Self::NotPlain => const { &[Type::TEXT_ARRAY] },
             Self::Open | Self::Claim => const { &[Type::TEXT, Type::INT4] },
             Self::Load => const { &[Type::TEXT_ARRAY, Type::INT4_ARRAY, Type::BYTEA_ARRAY] },
             Self::Check => {
-                const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT4, Type::INT8] }
+                const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT4, Type::INT8, Type::TEXT] }
             }
             Self::Commit => {
                 const {
@@ -48,6 +51,7 @@ impl Query {
                         Type::INT8_ARRAY,
                         Type::INT4,
                         Type::INT8,
+                        Type::TEXT,
                         Type::INT4_ARRAY,
                         Type::BYTEA_ARRAY,
                         Type::BYTEA_ARRAY,
@@ -76,6 +80,8 @@ impl Query {
             ) => {
                 format!("WITH changed AS ({text}) SELECT * FROM changed OFFSET {guard}")
             }
+            // Its transaction has the guard.
+            Self::NotPlain => text.into_owned(),
             _ => format!("{text} OFFSET {guard}"),
         }
     }
@@ -102,16 +108,16 @@ impl Query {
                         (SELECT epoch FROM regatta_shards WHERE kind = of_kind AND shard = home)
                  FROM unnest($1, $2, $3) WITH ORDINALITY AS load (of_kind, home, wanted, place) ORDER BY place"
             }
-            // This and a commit return the shards that have their epoch, whether the server has the mark `$4` with the count
-            // `$5`, and whether it syncs commits.
+            // This and a commit return the shards that have their epoch, whether the server has the mark (`$4` to `$6`),
+            // and whether it syncs commits.
             Self::Check => {
                 "SELECT ARRAY(
                      SELECT shard FROM regatta_shards JOIN unnest($2, $3) AS claimed (shard, epoch)
                      USING (shard, epoch) WHERE kind = $1
-                 ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0),
+                 ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $6 AND shard = $4), 0),
                  current_setting('synchronous_commit') <> 'off'"
             }
-            Self::Commit => return commit("").into(),
+            Self::Commit => return commit(&Writes::default()).into(),
             Self::Joint(query) => return query.text().into(),
             Self::Outbox(query) => return query.text().into(),
             Self::Roster(query) => query.text(),
@@ -131,18 +137,37 @@ impl Query {
                  ) AS page ORDER BY key LIMIT $5"
             }
             Self::Kinds => "SELECT kind, shards FROM regatta_kinds ORDER BY kind",
+            Self::NotPlain => NOT_PLAIN,
         })
     }
 }
 
-/// The statement of a commit. `writes` are further parts of its `WITH`.
+/// What the writes to the outbox add to the statement of a commit.
+#[derive(Default)]
+pub(super) struct Writes {
+    /// Further parts of its `WITH`.
+    pub(super) parts: String,
+    /// The names of those parts that change rows.
+    pub(super) names: Vec<String>,
+    /// Adds the number of rows that they must change, such as `+ 2`.
+    pub(super) plus_rows: String,
+}
+
+/// The statement of a commit. A row to delete counts only if it must exist, or if the statement has found it.
 ///
-/// The lock keeps a claim from passing between the check and the end of the transaction. The shards and the rows to delete
-/// are looked up one by one: a join that is planned while the table is small reads all rows of the kind.
-pub(super) fn commit(writes: &str) -> String {
+/// The lock keeps a claim from passing between the check and the end of the transaction. The shards are looked up one by one, for
+/// the reason of [`BY_KEY`].
+pub(super) fn commit(Writes { parts, names, plus_rows }: &Writes) -> String {
+    let all_changed = all_changed(
+        ["mark", "put", "deleted"].into_iter().chain(names.iter().map(String::as_str)),
+        &format!(
+            "(SELECT count(*) FROM changes WHERE new_value IS NOT NULL OR (SELECT true FROM regatta_entities WHERE {BY_KEY}))
+             + EXISTS (TABLE owned)::int4 {plus_rows}"
+        ),
+    );
     format!(
         "WITH history AS (
-             SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0) AS is_whole
+             SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $6 AND shard = $4), 0) AS is_whole
          ), owned AS (
              SELECT shard FROM unnest($2, $3) AS claimed (shard, epoch), LATERAL (
                  SELECT FROM regatta_shards WHERE kind = $1 AND shard = claimed.shard AND epoch = claimed.epoch FOR SHARE
@@ -151,19 +176,26 @@ pub(super) fn commit(writes: &str) -> String {
              INSERT INTO regatta_shards SELECT $1, -1 - shard, 1 FROM owned LIMIT 1
              ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING shard, epoch
          ), changes AS (
-             SELECT * FROM unnest($6, $7, $8, $9) AS change (shard, key, record, due_us)
-             WHERE shard IN (SELECT shard FROM owned)
+             SELECT $1 AS of_kind, * FROM unnest($7, $8, $9, $10) AS change (home, wanted, new_value, new_due)
+             WHERE home IN (SELECT shard FROM owned)
          ), put AS (
-             INSERT INTO regatta_entities SELECT $1, shard, key, record, due_us FROM changes WHERE record IS NOT NULL
-             ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us
+             INSERT INTO regatta_entities SELECT * FROM changes WHERE new_value IS NOT NULL
+             ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us RETURNING true
          ), deleted AS (
-             DELETE FROM regatta_entities WHERE ctid = ANY (ARRAY(
-                 SELECT (SELECT ctid FROM regatta_entities WHERE kind = $1 AND shard = changes.shard AND key = changes.key)
-                 FROM changes WHERE record IS NULL
-             ))
-         ){writes}
+             DELETE FROM regatta_entities USING changes WHERE new_value IS NULL AND {BY_KEY} RETURNING true
+         ){parts}
          SELECT ARRAY(SELECT shard FROM owned), (SELECT is_whole FROM history),
-             current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark)"
+             current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark), {all_changed}"
+    )
+}
+
+/// An expression that fails its statement unless these parts of its `WITH` have changed so many rows in all.
+///
+/// No part can change more rows than it was given, so the sum is enough. Plain SQL cannot raise an error, but a cast can.
+pub(super) fn all_changed<'a>(parts: impl Iterator<Item = &'a str>, rows: &str) -> String {
+    let parts = Vec::from_iter(parts.map(|name| format!("SELECT FROM {name}"))).join(" UNION ALL ");
+    format!(
+        "CASE WHEN (SELECT count(*) FROM ({parts}) AS changed) = {rows} THEN '0' ELSE '{ROW_UNCHANGED}' END::int4"
     )
 }
 
@@ -202,6 +234,14 @@ impl Settings {
 }
 
 pub(super) const APPLICATION: &str = "regatta-entities";
+/// The server's error repeats this text.
+pub(super) const ROW_UNCHANGED: &str = "a row of the commit has stayed unchanged";
+/// Joins the rows of a table to the keys that a statement was given. Unlike a `ctid`, a key still finds a row that another session
+/// has just updated.
+///
+/// With `kind = of_kind`, a plan that is made while the table is small would read the whole index, for a merge join or a hash join.
+/// Neither can use `ANY`, so the only plan left looks the rows up one by one.
+pub(super) const BY_KEY: &str = "kind = ANY (ARRAY[of_kind]) AND shard = home AND key = wanted";
 
 /// Only the first node needs the right to create tables. The advisory lock is for nodes that start at the same time.
 pub(super) const TABLES: &str = "

@@ -2,18 +2,15 @@
 
 use rusqlite::Connection;
 
-use super::{Sqlite, apply_changes, has_epoch, outbox};
-use crate::store::{JointCommit, JointStore, Part, Sharing, StoreFuture, Verdict};
+use super::{Access, Sqlite, has_epoch, outbox, rows};
+use crate::store::{JointCommit, JointStore, Part, Sharing, StoreError, StoreFuture, Verdict};
 
 impl JointStore for Sqlite {
     fn commit_jointly(&self, commit: JointCommit) -> StoreFuture<'_, Verdict> {
         let is_check =
             |part: &Part| part.writes.is_empty() && part.commits.iter().all(|it| it.changes.is_empty());
-        if commit.parts.iter().all(is_check) {
-            Box::pin(self.look(move |db| apply(db, &commit)))
-        } else {
-            Box::pin(self.change(move |db| apply(db, &commit)))
-        }
+        let access = if commit.parts.iter().all(is_check) { Access::Read } else { Access::Write };
+        Box::pin(self.run(access, move |db| apply(db, &commit)))
     }
 
     fn sharing(&self) -> &Sharing {
@@ -21,7 +18,7 @@ impl JointStore for Sqlite {
     }
 }
 
-fn apply(db: &Connection, JointCommit { parts, conditions }: &JointCommit) -> rusqlite::Result<Verdict> {
+fn apply(db: &Connection, JointCommit { parts, conditions }: &JointCommit) -> Result<Verdict, StoreError> {
     for part in parts {
         for commit in &part.commits {
             if !has_epoch(db, part.kind, commit)? {
@@ -44,10 +41,10 @@ fn apply(db: &Connection, JointCommit { parts, conditions }: &JointCommit) -> ru
 
     for part in parts {
         for commit in &part.commits {
-            apply_changes(db, part.kind, commit)?;
+            rows::apply_changes(db, part.kind, commit)?;
         }
         for write in &part.writes {
-            outbox::apply(db, write)?;
+            rows::apply_write(db, write)?;
         }
     }
     Ok(Verdict::Applied)

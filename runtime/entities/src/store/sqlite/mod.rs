@@ -1,11 +1,13 @@
 //! A store in one SQLite file. `outbox` has the tables of format 2, `roster` that of format 3, and `statements` runs those of a program.
 //! `pacer` keeps them from taking all of the writer's time. `identity` notices that the file or its store has been replaced.
+//! `rows` changes the rows of a commit.
 
 mod identity;
 mod joint;
 mod outbox;
 mod pacer;
 mod roster;
+mod rows;
 pub(super) mod statements;
 
 use std::ops::Range;
@@ -19,7 +21,8 @@ use tokio::sync::Mutex;
 
 use self::identity::Identity;
 use self::pacer::Pacer;
-use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
+use super::checkpoints::Checkpoints;
+use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
 use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore};
 
 /// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
@@ -41,11 +44,18 @@ pub struct Sqlite {
     writer: Arc<Mutex<Connection>>,
     /// Reads do not wait for a sync.
     reader: Arc<Mutex<Connection>>,
-    /// Nor do they wait for the queries of the program.
+    /// Nor do they wait for the queries of the program, or for the count of a large backlog.
     queries: Arc<Mutex<Connection>>,
+    counts: Arc<Mutex<Connection>>,
+    checkpoints: Arc<Checkpoints>,
     pacer: Arc<Pacer>,
     has_seen_mark: Arc<AtomicBool>,
     sharing: Arc<Sharing>,
+}
+
+enum Access {
+    Read,
+    Write,
 }
 
 impl Sqlite {
@@ -75,6 +85,8 @@ impl Sqlite {
                 writer: Arc::new(writer.into()),
                 reader: Arc::new(reader.into()),
                 queries,
+                counts: Arc::new(connect(path)?.into()),
+                checkpoints: Arc::default(),
                 pacer: Arc::default(),
                 has_seen_mark: Arc::default(),
                 sharing: Arc::default(),
@@ -88,15 +100,27 @@ impl Sqlite {
         &self,
         work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, StoreError> {
-        self.begin(&self.reader, TransactionBehavior::Deferred, |snapshot| Ok(work(&snapshot)?)).await
+        self.run(Access::Read, |db| Ok(work(db)?)).await
     }
 
-    /// Writes, and commits explicitly, so that a failed sync is an error.
     async fn change<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, StoreError> {
-        self.begin(&self.writer, TransactionBehavior::Immediate, |transaction| {
+        self.run(Access::Write, |db| Ok(work(db)?)).await
+    }
+
+    /// Commits explicitly, so that a failed sync is an error.
+    async fn run<T: Send + 'static>(
+        &self,
+        access: Access,
+        work: impl FnOnce(&Connection) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let (connection, behavior) = match access {
+            Access::Read => (&self.reader, TransactionBehavior::Deferred),
+            Access::Write => (&self.writer, TransactionBehavior::Immediate),
+        };
+        self.begin(connection, behavior, |transaction| {
             let result = work(&transaction)?;
             transaction.commit()?;
             Ok(result)
@@ -159,8 +183,8 @@ impl Store for Sqlite {
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
         let is_check = commits.iter().all(|commit| commit.changes.is_empty());
-        let commit = move |db: &Connection| apply_all(db, kind, &commits);
-        if is_check { self.look(commit).await } else { self.change(commit).await }
+        let access = if is_check { Access::Read } else { Access::Write };
+        self.run(access, move |db| apply_all(db, kind, &commits)).await
     }
 
     async fn due(
@@ -245,11 +269,11 @@ impl Store for Sqlite {
 }
 
 /// Applies the commits that have the epochs of their shards, and returns those shards.
-fn apply_all(db: &Connection, kind: &str, commits: &[Commit]) -> rusqlite::Result<Vec<u32>> {
+fn apply_all(db: &Connection, kind: &str, commits: &[Commit]) -> Result<Vec<u32>, StoreError> {
     let mut applied = Vec::new();
     for commit in commits {
         if has_epoch(db, kind, commit)? {
-            apply_changes(db, kind, commit)?;
+            rows::apply_changes(db, kind, commit)?;
             applied.push(commit.shard);
         }
     }
@@ -258,24 +282,6 @@ fn apply_all(db: &Connection, kind: &str, commits: &[Commit]) -> rusqlite::Resul
 
 fn has_epoch(db: &Connection, kind: &str, commit: &Commit) -> rusqlite::Result<bool> {
     db.prepare_cached(HAS_EPOCH)?.exists(params![kind, commit.shard, commit.epoch.0.cast_signed()])
-}
-
-fn apply_changes(
-    db: &Connection,
-    kind: &str,
-    Commit { shard, changes, .. }: &Commit,
-) -> rusqlite::Result<()> {
-    for Change { key, record, due_us } in changes {
-        let key = key.as_bytes();
-        let due_us = due_us.map(u64::cast_signed);
-        match record {
-            Some(record) => {
-                db.prepare_cached(PUT)?.execute(params![kind, shard, key, &record[..], due_us])?
-            }
-            None => db.prepare_cached(DELETE)?.execute(params![kind, shard, key])?,
-        };
-    }
-    Ok(())
 }
 
 /// Only Linux tells, in a list whose fifth column has the mount points with octal escapes.
@@ -354,10 +360,6 @@ const HAS_EPOCH: &str = "SELECT 1 FROM regatta_shards WHERE kind = ? AND shard =
 const LOAD: &str = "SELECT record FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
 const KEYS: &str =
     "SELECT key FROM regatta_entities WHERE kind = ? AND shard = ? AND key >= ? ORDER BY key LIMIT ?";
-const PUT: &str = "
-    INSERT INTO regatta_entities VALUES (?, ?, ?, ?, ?)
-    ON CONFLICT DO UPDATE SET record = excluded.record, due_us = excluded.due_us";
-const DELETE: &str = "DELETE FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
 const DUE: &str = "
     SELECT key, due_us FROM regatta_entities INDEXED BY regatta_entities_due
     WHERE kind = ? AND due_us >= ? AND due_us < ? AND shard IN (SELECT value FROM json_each(?))

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use rusqlite::{Connection, TransactionBehavior, params};
 
-use super::{Sqlite, apply_all, statements};
+use super::{Access, Sqlite, apply_all, rows, statements};
 use crate::store::{Commit, OutboxStore, Row, Span, StoreFuture, Table, Write};
 
 impl OutboxStore for Sqlite {
@@ -32,10 +32,10 @@ impl OutboxStore for Sqlite {
         commits: Vec<Commit>,
         writes: Vec<Write>,
     ) -> StoreFuture<'_, Vec<u32>> {
-        Box::pin(self.change(move |db| {
+        Box::pin(self.run(Access::Write, move |db| {
             let applied = apply_all(db, kind, &commits)?;
             for write in writes.iter().filter(|write| applied.contains(&write.fence)) {
-                apply(db, write)?;
+                rows::apply_write(db, write)?;
             }
             Ok(applied)
         }))
@@ -56,7 +56,7 @@ impl OutboxStore for Sqlite {
     }
 
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
-        Box::pin(self.begin(&self.queries, TransactionBehavior::Deferred, move |db| {
+        Box::pin(self.begin(&self.counts, TransactionBehavior::Deferred, move |db| {
             let count: i64 = db.prepare_cached(BACKLOG)?.query_row([], |row| row.get(0))?;
             Ok(max.min(count.cast_unsigned()))
         }))
@@ -80,21 +80,6 @@ pub(super) fn migrate(db: &Connection) -> rusqlite::Result<()> {
     db.execute_batch(
         "CREATE TABLE regatta_outboxes (kind TEXT PRIMARY KEY); UPDATE regatta_store SET format = 2",
     )
-}
-
-pub(super) fn apply(
-    db: &Connection,
-    Write { table, kind, shard, key, value, .. }: &Write,
-) -> rusqlite::Result<usize> {
-    let name = table.name();
-    match value {
-        Some(value) => db
-            .prepare_cached(&format!("INSERT OR REPLACE INTO {name} VALUES (?, ?, ?, ?)"))?
-            .execute(params![kind, shard, key, &value[..]]),
-        None => db
-            .prepare_cached(&format!("DELETE FROM {name} WHERE kind = ? AND shard = ? AND key = ?"))?
-            .execute(params![kind, shard, key]),
-    }
 }
 
 pub(super) fn read(

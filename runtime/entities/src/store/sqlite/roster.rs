@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use regatta::cluster::{RosterRow, RosterWrite};
 use rusqlite::{Connection, params};
 
-use super::Sqlite;
 use super::outbox::{is_format_1, migrate};
+use super::{Access, Sqlite};
 use crate::store::{RosterStore, StoreError, StoreFuture, StoreMode};
 
 impl RosterStore for Sqlite {
@@ -25,14 +25,22 @@ impl RosterStore for Sqlite {
             if is_format_1(db)? {
                 migrate(db)?;
             }
-            if is_marked(db)? { Ok(()) } else { db.execute_batch(MARK) }
+            if is_marked(db)? {
+                return Ok(());
+            }
+            db.execute_batch(MARK)?;
+            if is_marked(db)? && !db.prepare(UNFENCED)?.exists([])? {
+                Ok(())
+            } else {
+                Err(StoreError::row_unchanged())
+            }
         };
         Box::pin(async move {
             if self.has_seen_mark.load(Relaxed) {
                 return StoreError::unless_still_marked(self.mode().await?);
             }
 
-            self.change(mark).await?;
+            self.run(Access::Write, mark).await?;
             self.has_seen_mark.store(true, Relaxed);
             Ok(())
         })
@@ -90,6 +98,7 @@ const MARK: &str = "
     ALTER TABLE regatta_shards ADD COLUMN by_roster INTEGER;
     UPDATE regatta_shards SET epoch = -epoch;
     UPDATE regatta_store SET format = 3";
+const UNFENCED: &str = "SELECT 1 FROM regatta_shards WHERE epoch > 0";
 const UNMARK: &str = "
     DROP TABLE regatta_roster;
     ALTER TABLE regatta_shards DROP COLUMN by_roster;

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use rusqlite::types::ValueRef;
 use rusqlite::{CachedStatement, Connection, Transaction, TransactionBehavior};
 
-use super::Sqlite;
+use super::{Access, Sqlite};
+use crate::store::sql::PROJECTION_ROWS;
 use crate::store::values::calendar::{time_text, unix_us};
 use crate::store::values::value::uuid_text;
 use crate::store::{Sql, SqlRow, SqlStore, SqlValue, StoreError, StoreFuture};
@@ -33,6 +34,15 @@ impl SqlStore for Sqlite {
 
     fn query(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
         Box::pin(self.begin(&self.queries, TransactionBehavior::Deferred, move |db| query(&db, &sql, max)))
+    }
+
+    fn query_for_host(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
+        Box::pin(self.run(Access::Read, move |db| query(db, &sql, max)))
+    }
+
+    fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
+        let read = self.query_for_host(Sql::new(PROJECTION_ROWS).bind(prefix.clone()), usize::MAX);
+        Box::pin(async move { self.checkpoints.read(&prefix, read).await })
     }
 }
 

@@ -8,6 +8,7 @@ mod blocks;
 mod calls;
 mod effects;
 mod ids;
+mod kinds;
 mod messages;
 mod outages;
 mod queries;
@@ -48,4 +49,5 @@ const DRILLS: &[Drill] = &[
     Drill { name: "rebuilds", nodes: &[3], weight: 1, run: |rig| Box::pin(queries::rebuilds(rig)) },
     Drill { name: "silence", nodes: &[3], weight: 1, run: |rig| Box::pin(queries::silence(rig)) },
     Drill { name: "ids", nodes: &[1, 2], weight: 2, run: |rig| Box::pin(ids::once(rig)) },
+    Drill { name: "kinds", nodes: &[1, 1, 2], weight: 5, run: |rig| Box::pin(kinds::neighbours(rig)) },
 ];

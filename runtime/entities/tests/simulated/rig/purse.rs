@@ -22,6 +22,8 @@ pub(crate) enum Do {
     Add,
     /// Adds, and replaces the ballast.
     Keep(String),
+    /// Only replaces the ballast, by so many bytes.
+    Grow(usize),
     /// Adds, and then waits.
     Linger(Duration),
     /// Blocks its node.
@@ -64,6 +66,7 @@ impl<const VERSION: u32> Entity for Purse<VERSION> {
         match request {
             Do::Read | Do::Add => {}
             Do::Keep(ballast) => self.ballast = ballast,
+            Do::Grow(bytes) => self.ballast = "x".repeat(bytes),
             Do::Linger(time) => sleep(time).await,
             Do::Block(time) => ctx.extension::<Setup>().expect("there is one").block(time).await,
             Do::Tell => self.add(0, None, ctx),

@@ -5,6 +5,7 @@ mod delay;
 mod endurance;
 mod nodes;
 mod open;
+mod pooler;
 mod postgres;
 mod processor;
 mod trial;
@@ -29,6 +30,12 @@ struct Options {
     /// The program of the shop by hand.
     #[arg(long)]
     by_hand: Option<PathBuf>,
+    /// An earlier build of the template, for the shop `previous`.
+    #[arg(long)]
+    previous: Option<PathBuf>,
+    /// The program of PgBouncer, for the shop `pooled`.
+    #[arg(long, default_value = "/usr/sbin/pgbouncer")]
+    pgbouncer: PathBuf,
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     /// How long each rate is measured, after a warm-up.
@@ -70,6 +77,10 @@ enum Shop {
     ByHand,
     /// The shop by hand, with requests that share a statement.
     InBatches,
+    /// An earlier build of the template.
+    Previous,
+    /// The template behind PgBouncer in transaction mode.
+    Pooled,
 }
 
 fn main() -> anyhow::Result<()> {

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
-/// PostgreSQL refuses to run as root.
-const NOBODY: u32 = 65_534;
+/// PostgreSQL and PgBouncer refuse to run as root.
+pub const NOBODY: u32 = 65_534;
 const START_WITHIN: Duration = Duration::from_secs(30);
 
 pub struct Postgres {

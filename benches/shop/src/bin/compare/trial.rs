@@ -11,6 +11,7 @@ use crate::customers::{CUSTOMERS, ITEMS, load, order_openly};
 use crate::delay::Proxy;
 use crate::nodes::Nodes;
 use crate::open::Schedule;
+use crate::pooler::Pooler;
 use crate::postgres::{Postgres, url};
 use crate::processor::{connections, time_us};
 use crate::{Options, Shop};
@@ -123,6 +124,7 @@ struct Trial<'a> {
     /// Where the nodes reach PostgreSQL.
     address: SocketAddr,
     nodes: Nodes,
+    _pooler: Option<Pooler>,
 }
 
 /// What a shop has done and used.
@@ -136,14 +138,18 @@ impl<'a> Trial<'a> {
     fn start(options: &'a Options, postgres: &'a Postgres, shop: Shop, delay_ms: u64) -> Result<Self> {
         postgres.ask("postgres", &format!("DROP DATABASE IF EXISTS {DATABASE} WITH (FORCE)"))?;
         postgres.ask("postgres", &format!("CREATE DATABASE {DATABASE}"))?;
+        let pooler =
+            matches!(shop, Shop::Pooled).then(|| Pooler::start(&options.pgbouncer, postgres)).transpose()?;
+        let server = pooler.as_ref().map_or(postgres.address, |pooler| pooler.address);
         let proxy = match delay_ms {
             0 => None,
-            _ => Some(Proxy::start(postgres.address, Duration::from_millis(delay_ms))?),
+            _ => Some(Proxy::start(server, Duration::from_millis(delay_ms))?),
         };
-        let address = proxy.as_ref().map_or(postgres.address, |proxy| proxy.address);
+        let address = proxy.as_ref().map_or(server, |proxy| proxy.address);
 
         let program = match shop {
-            Shop::Template => &options.template,
+            Shop::Template | Shop::Pooled => &options.template,
+            Shop::Previous => options.previous.as_ref().context("name a program with `--previous`")?,
             Shop::ByHand | Shop::InBatches => {
                 options.by_hand.as_ref().context("name a program with `--by-hand`")?
             }
@@ -151,7 +157,7 @@ impl<'a> Trial<'a> {
         let nodes = Nodes::start(program, shop, &url(address, DATABASE))?;
         let keys = format!("in_flight = 64, messages = {}", CUSTOMERS + ITEMS);
         load(&nodes, "supply", "supply", &keys)?;
-        Ok(Self { options, postgres, proxy, address, nodes })
+        Ok(Self { options, postgres, proxy, address, nodes, _pooler: pooler })
     }
 
     /// An order is complete when its receipt is sent and the list has it as paid. So the time of a list that lags counts too.

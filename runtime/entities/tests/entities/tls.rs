@@ -54,7 +54,7 @@ pub(super) fn free_port() -> u16 {
 #[ignore = "needs PostgreSQL and openssl"]
 fn a_server_that_demands_tls_and_a_password_works_and_a_wrong_root_or_name_is_refused() {
     let server = Server::start();
-    server.sql("ALTER ROLE test PASSWORD 'token'");
+    server.sql("SET password_encryption = 'scram-sha-256'; ALTER ROLE test PASSWORD 'token'");
     let port = restart_with_tls(&server, "scram-sha-256");
 
     let store = |host: &str, mode: &str, root: &str| {
@@ -75,7 +75,7 @@ fn a_server_that_demands_tls_and_a_password_works_and_a_wrong_root_or_name_is_re
             ("db", "verify-full", "right", Some("not valid for name")),
             ("localhost", "verify-full", "wrong", Some("UnknownIssuer")),
             ("localhost", "require", "wrong", Some("UnknownIssuer")),
-            ("localhost", "disable", "", Some("no encryption")),
+            ("localhost", "disable", "", Some("no pg_hba.conf entry")),
         ] {
             let error = store(host, mode, root)
                 .expect("settings")

@@ -1,4 +1,4 @@
-//! Kinds that commit together. They have one commit under way at a time, and the next has what has gathered meanwhile.
+//! Kinds that commit together. They have one commit under way at a time, and later changes wait for the next one.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -47,6 +47,6 @@ impl Pooler {
     }
 }
 
-/// PgBouncer gives the statements that it tracks names of its own: see `max_prepared_statements` in its manual.
+/// PgBouncer renames the statements that it tracks: see `max_prepared_statements` in its manual.
 const IS_RENAMED: &str = "
     SELECT FROM pg_prepared_statements WHERE statement = current_query() HAVING bool_and(name LIKE 'PGBOUNCER%')";

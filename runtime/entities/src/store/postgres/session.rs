@@ -81,7 +81,7 @@ impl Session {
         self.client.is_closed()
     }
 
-    /// Runs a query as a transaction of its own.
+    /// Runs a query as a separate transaction.
     pub(super) async fn run(&self, query: Query, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, Error> {
         let prepared = self.statements.lock().get(&query).cloned();
         match prepared {

@@ -93,7 +93,7 @@ impl Postgres {
             Ok((if rows.len() < max { End::Commit } else { End::Close }, rows))
         };
 
-        // The server goes on with a query whose caller has given up. So the query keeps its turn, in a task of its own.
+        // The server goes on with a query whose caller has given up. So the query keeps its turn, in a separate task.
         let shared = self.shared.clone();
         let admission = shared.pool.admit(access).await?;
         let task = tokio::spawn(

@@ -1,4 +1,4 @@
-//! A commit that a store accepts has changed each of its rows, whatever other sessions and triggers do to them.
+//! A commit that a store accepts has changed each of its rows, even if other sessions or triggers interfere.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::entities::world::{run, until};
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn a_row_that_another_session_rewrites_meanwhile_is_changed_or_fails_the_whole_commit() {
+fn a_row_that_another_session_rewrites_is_changed_or_fails_the_whole_commit() {
     let server = Server::start();
     run(async {
         let shard = Shard::of(Postgres::new(&server.url()).expect("settings")).await;

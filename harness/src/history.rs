@@ -14,8 +14,8 @@
 //! a load, `answered` stands beside a checker of something other than linearizability, a fault is in force when
 //! `answers-again` is judged, or a check of linearizability reaches no verdict.
 //!
-//! `order`, `delivery`, `down-once`, `names` and `finished` pass if the history has none of their events. The report
-//! then has a note.
+//! It is also invalid if a checker could not have failed, such as `finished` in a history without work. A file that
+//! tolerates `missing-evidence` gets a warning instead.
 
 #[doc(inline)]
 pub use regatta_node::history::{

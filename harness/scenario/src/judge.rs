@@ -16,8 +16,8 @@ pub struct Verdict {
     undecided: Option<Undecided>,
     /// Whether it was met at some time.
     met: bool,
-    /// Whether an observation fell into its window.
-    judged: bool,
+    /// In how many observations it was judged.
+    observations: usize,
     /// Whether its condition had a value in one of them.
     had_value: bool,
     /// Which parts of its condition had one.
@@ -50,7 +50,7 @@ impl Verdict {
             () if self.failed.is_some() => Stage::Failed,
             () if self.closed && must_be_met && !self.met => Stage::Failed,
             () if self.met || self.closed => Stage::Passed,
-            () if self.judged => Stage::Running,
+            () if self.observations > 0 => Stage::Running,
             () => Stage::Pending,
         }
     }
@@ -80,10 +80,10 @@ impl Verdict {
         if self.closed {
             return false;
         }
-        self.judged = true;
         if self.met && matches!(expectation.rule, Rule::Sometimes(_)) {
             return false;
         }
+        self.observations += 1;
         let unchanged = self.last.take().filter(|(last, _)| last.agrees_on(observation, condition.source()));
         let value =
             unchanged.map_or_else(|| self.coverage.evaluate(condition, observation), |(_, value)| value);
@@ -156,7 +156,7 @@ impl Verdict {
             }
             Rule::Sometimes(_) if !self.met => "held in no observation",
             Rule::Eventually { .. } if self.holds_since.is_none() => "does not hold at the end",
-            Rule::Always(_) | Rule::Never(_) if !self.judged => {
+            Rule::Always(_) | Rule::Never(_) if self.observations == 0 => {
                 "was never judged: no observation fell into its window"
             }
             Rule::Always(_) if self.last.as_ref().is_some_and(|(_, value)| value.is_err()) => {
@@ -177,9 +177,28 @@ impl Verdict {
     /// Fails for the reason `otherwise` unless the condition holds.
     fn judge_once(&mut self, condition: &Condition, observation: &Arc<Observation>, otherwise: &str) {
         self.undecided = condition.undecided(observation);
-        if !condition.evaluate(observation).unwrap_or(false) {
+        self.observations += 1;
+        if !self.coverage.evaluate(condition, observation).unwrap_or(false) {
             self.broken_by = Some(observation.clone());
             self.failed = Some(otherwise.to_owned());
+        }
+    }
+
+    /// In how many observations the condition was judged.
+    #[must_use]
+    pub const fn observations(&self) -> usize {
+        self.observations
+    }
+
+    /// Why a condition that is met has tested nothing, as with `all` over an empty list; `None` if it has tested something.
+    #[must_use]
+    pub fn vacuity(&self, expectation: &Expectation) -> Option<String> {
+        match &expectation.rule {
+            // One observation has met these. What they saw while they did not hold proves nothing.
+            Rule::Sometimes(condition) | Rule::Eventually { condition, .. } => {
+                condition.vacuity(&self.last.as_ref()?.0)
+            }
+            rule => self.coverage.vacuity(rule.condition()?),
         }
     }
 

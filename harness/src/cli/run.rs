@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use regatta_scenario::document::FORMAT;
-use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
+use regatta_scenario::document::{Deselected, Outcome, WrongFile};
 use regatta_scenario::{BuildCommand, Scenario, World};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural};
@@ -19,7 +19,7 @@ use super::previous::PreviousArgs;
 use super::terminal::{Failure, Terminal};
 use super::{orphans, stdout};
 use crate::report::folder;
-use crate::report::json::{document, ending};
+use crate::report::json::{Document, document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Job, Progress, RunOptions, RunReport, run_all};
 use crate::world::{DockerOptions, runs_programs};
@@ -149,7 +149,7 @@ impl Run {
         }
         if selected.is_empty() && wrong.is_empty() {
             let none = Failure::usage(format!("no scenario is left to run{}", self.why_none(&deselected)));
-            self.keep(&document(&[], deselected), terminal)?;
+            self.keep(&document(&[], deselected, Vec::new()), terminal)?;
             return Err(none);
         }
         if self.times().saturating_mul(selected.len()) > RUNS_MAX {
@@ -203,7 +203,7 @@ impl Run {
         if reports.len() < jobs.len() {
             codes.push(exit::INTERRUPTED);
         }
-        let document = RunDocument { wrong, ..document(&reports, deselected) };
+        let document = document(&reports, deselected, wrong);
         if let Err(Failure { code, message }) = self.keep(&document, terminal) {
             writeln!(terminal.err, "{message}");
             codes.push(code);
@@ -361,7 +361,7 @@ impl Run {
     }
 
     /// Writes the document to the file of `--json`, and into `results/runs` if the project has a folder `results`.
-    fn keep(&self, document: &RunDocument, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+    fn keep(&self, document: &Document, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
         let json = serde_json::to_string_pretty(document)
             .map_err(|error| Failure::new(exit::INTERNAL, error))?
             + "\n";

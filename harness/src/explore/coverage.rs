@@ -43,8 +43,8 @@ impl Coverage {
             }
             let counts = self.checks.entry(expectation.id.clone()).or_default();
             counts.met_added_faults |= has_added_faults;
-            match Skip::of(report, expectation) {
-                Some(skip) => *counts.skipped.entry(skip).or_default() += 1,
+            match report.skipped(expectation) {
+                Some((skip, _)) => *counts.skipped.entry(skip).or_default() += 1,
                 None => counts.judged += 1,
             }
         }
@@ -53,8 +53,7 @@ impl Coverage {
             self.not_cut = report.notes.iter().find(|note| note.starts_with(NOT_CUT)).cloned();
         }
         if report.outcome == Outcome::Pass {
-            let is_own =
-                |note: &&String| !Skip::is_note(note, &report.scenario) && !note.starts_with(NOT_CUT);
+            let is_own = |note: &&String| !note.starts_with(NOT_CUT);
             let own = report.notes.iter().filter(is_own);
             let common = self.notes.get_or_insert_with(|| own.cloned().collect());
             common.retain(|known| report.notes.iter().any(|note| masked(note) == masked(known)));

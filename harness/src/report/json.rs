@@ -1,21 +1,38 @@
 //! The JSON document of `regatta run`.
 
+use regatta_scenario::document::evidence::RunJson;
 use regatta_scenario::document::live::{Ending, Update};
-use regatta_scenario::document::{Deselected, Machine, RunDocument, SCHEMA, ScenarioResult, revision};
+use regatta_scenario::document::{Deselected, Machine, SCHEMA, ScenarioResult, WrongFile, revision};
 use regatta_scenario::name_text;
+use serde::Serialize;
 
 use crate::run::RunReport;
 
+/// A [`RunDocument`](regatta_scenario::document::RunDocument) with the evidence of each run, for which that type has no field.
+#[derive(Serialize)]
+pub(crate) struct Document {
+    schema: &'static str,
+    revision: String,
+    machine: Machine,
+    scenarios: Vec<RunJson>,
+    deselected: Vec<Deselected>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    wrong: Vec<WrongFile>,
+}
+
 /// The document about these runs.
-pub(crate) fn document(reports: &[RunReport], deselected: Vec<Deselected>) -> RunDocument {
-    RunDocument {
-        schema: SCHEMA.to_owned(),
-        revision: revision(),
-        machine: machine(reports),
-        scenarios: reports.iter().map(result).collect(),
-        deselected,
-        wrong: Vec::new(),
-    }
+pub(crate) fn document(
+    reports: &[RunReport],
+    deselected: Vec<Deselected>,
+    wrong: Vec<WrongFile>,
+) -> Document {
+    let run = |report: &RunReport| RunJson {
+        result: result(report),
+        evidence: report.evidence.clone(),
+        warnings: report.warnings.clone(),
+    };
+    let scenarios = reports.iter().map(run).collect();
+    Document { schema: SCHEMA, revision: revision(), machine: machine(reports), scenarios, deselected, wrong }
 }
 
 /// This machine, with the hosts of the containers if all runs had the same ones.

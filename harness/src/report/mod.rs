@@ -4,6 +4,7 @@ mod arrows;
 pub(crate) mod commands;
 pub(crate) mod entities;
 mod events;
+mod evidence;
 pub(crate) mod explored;
 mod exports;
 mod faults;

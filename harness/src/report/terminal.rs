@@ -15,7 +15,7 @@ use regatta_text::{name_text, plural};
 
 use super::notes;
 use super::output::Output;
-use super::{commands, entities, faults, json, log, moment, processes, tables};
+use super::{commands, entities, evidence, faults, json, log, moment, processes, tables};
 use crate::run::{Job, RunReport};
 
 /// The width of the bar that shows the progress of several runs.
@@ -30,6 +30,10 @@ const SEEDS_SHOWN_MAX: usize = 50;
 const LOSSES_SHOWN_MAX: usize = 12;
 /// The indentation of everything below the line of a run.
 const INDENT: &str = "             ";
+/// The label of what the file asks for and a run has not tested.
+const WARNING: &str = "warning";
+/// The label of any other limit on the worth of a run.
+const NOTE: &str = "note";
 
 /// Writes the report of some runs.
 pub(crate) struct Reporter<'a, 'o> {
@@ -179,8 +183,12 @@ impl<'a, 'o> Reporter<'a, 'o> {
                 self.stall(&stall, "");
             }
         }
+        self.evidence(std::slice::from_ref(report));
+        for warning in &report.warnings {
+            self.remark(WARNING, warning);
+        }
         for note in &report.notes {
-            self.note(note);
+            self.remark(NOTE, note);
         }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
@@ -266,9 +274,18 @@ impl<'a, 'o> Reporter<'a, 'o> {
         writeln!(self.out, "{INDENT}  {id}  {}{note}", tables::load_summary(load, world));
     }
 
+    /// Writes what the runs that have passed have tested.
+    fn evidence(&mut self, runs: &[RunReport]) {
+        let passed = runs.iter().filter(|run| run.outcome == Outcome::Pass);
+        let all: Vec<_> = passed.filter_map(|run| run.evidence.as_ref()).collect();
+        if !all.is_empty() {
+            writeln!(self.out, "{INDENT}  {}", self.dim(&format!("evidence  {}", evidence::line(&all))));
+        }
+    }
+
     /// Writes a limit on the worth of a run.
-    fn note(&mut self, note: &str) {
-        writeln!(self.out, "{INDENT}  {}  {note}", self.out.paint("note", Style::new().yellow()));
+    fn remark(&mut self, label: &str, text: &str) {
+        writeln!(self.out, "{INDENT}  {}  {text}", self.out.paint(label, Style::new().yellow()));
     }
 
     /// Writes, below the line of a load, what it has lost.
@@ -358,8 +375,11 @@ impl<'a, 'o> Reporter<'a, 'o> {
 
         // Runs that pass have no lines of their own.
         let passed = runs.iter().filter(|run| run.outcome == Outcome::Pass);
+        self.evidence(runs);
+        let warnings = passed.clone().flat_map(|run| run.warnings.iter().map(|it| (run.seed, it.as_str())));
+        notes::summarise(warnings, WARNING).iter().for_each(|warning| self.remark(WARNING, warning));
         let notes = passed.flat_map(|run| run.notes.iter().map(|note| (run.seed, note.as_str())));
-        notes::summarise(notes).iter().for_each(|note| self.note(note));
+        notes::summarise(notes, NOTE).iter().for_each(|note| self.remark(NOTE, note));
 
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();
         seeds.sort_unstable();
@@ -417,6 +437,12 @@ impl<'a, 'o> Reporter<'a, 'o> {
         writeln!(self.out, "\n{} in {seconds:.1} s", parts.join(", "));
         if reports.iter().any(|report| report.world != World::Sim && !report.figures.is_empty()) {
             writeln!(self.out, "{}", self.dim(&format!("measured on {}", json::machine(reports))));
+        }
+        let warned =
+            reports.iter().filter(|it| it.outcome == Outcome::Pass && !it.warnings.is_empty()).count();
+        if warned > 0 && reports.len() > 1 {
+            let text = format!("{} passed with a warning", plural(warned, "run"));
+            writeln!(self.out, "{}", self.out.paint(&text, Style::new().yellow()));
         }
         if crashed > 0 && !self.is_verbose {
             let note = format!(

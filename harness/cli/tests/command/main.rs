@@ -11,6 +11,8 @@ mod console;
 mod container;
 mod docker;
 mod docs;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod evidence;
 mod explore;
 mod exports;
 mod files;

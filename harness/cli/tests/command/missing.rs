@@ -374,10 +374,12 @@ fn a_snapshot_that_no_scenario_takes_gets_a_warning() {
 const IDLE: &str = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2 }]\n";
 
 #[test]
-fn a_checker_says_if_it_had_nothing_to_judge_and_is_invalid_if_it_could_not() {
-    for checker in ["order", "delivery", "down-once", "names", "finished"] {
+fn a_checker_is_invalid_if_it_had_nothing_to_judge_or_could_not_judge() {
+    for checker in ["order", "delivery", "down-once", "names", "finished", "answers-again"] {
         let scenario = format!("{IDLE}{}", expect(&format!("history = '{checker}'")));
-        runs(&scenario, 0, &[&format!("`{checker}` had nothing to judge")]);
+        let why = format!("`{checker}` had nothing to judge");
+        runs(&scenario, 2, &[&why]);
+        runs(&format!("tolerate = ['missing-evidence']\n{scenario}"), 0, &["warning", &why]);
     }
     let judged = runs(&steady(&expect("history = 'names'")), 0, &[]);
     assert!(!judged.contains("nothing to judge"), "{judged}");

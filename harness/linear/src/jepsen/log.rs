@@ -94,6 +94,21 @@ impl Log {
         })
     }
 
+    /// The `:f` of the last entry, without its colon.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_function(&self) -> Option<&str> {
+        self.entries.last()?.f.name()
+    }
+
+    /// The `:value` of the last entry, if the checker takes that entry for an answer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_answer(&self) -> Option<&Value> {
+        let entry = self.entries.last()?;
+        (entry.kind == Kind::Ok || entry.kind == Kind::Fail && entry.is_mismatch).then_some(&entry.value)
+    }
+
     /// Adds the entries of another history, as those of `process` at this time. A violation then has the name `client` and the
     /// time, in place of the process and the line. That joins the histories of programs which number their processes alike.
     pub fn append(&mut self, other: Self, client: &str, process: i64, at: Duration) {

@@ -46,15 +46,9 @@ impl Outcomes<'_> {
 }
 
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
-    let ends: Option<Vec<Duration>> = run.faults.iter().map(|fault| fault.ended).collect();
-    let Some(ends) = ends else {
+    let Some(since_ns) = calm_since_ns(run) else {
         return vec![Violation::unjudged("whether the service answers again", "a fault has not ended")];
     };
-    // The calm phase also ends the fault points, and what steps have done is over by then.
-    let is_step_end =
-        |event: &&Event| run.scenario.calm.is_some() && matches!(event.kind, EventKind::StepEnded { .. });
-    let last_step_ns = run.history.events.iter().rfind(is_step_end).map_or(0, |event| event.at_ns);
-    let since_ns = ends.into_iter().map(|end| end.as_nanos() as u64).fold(last_step_ns, u64::max);
 
     let age = |at_ns| run.ended.saturating_sub(Duration::from_nanos(at_ns));
     let violation = |(label, of): (&str, Outcomes<'_>)| {
@@ -74,6 +68,17 @@ pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         ))
     };
     unanswered(&run.history.events, since_ns).into_iter().filter_map(violation).collect()
+}
+
+/// From when on the clients must get answers; `None` if a fault has not ended.
+pub fn calm_since_ns(run: &FinishedRun<'_>) -> Option<u64> {
+    // The calm phase also ends the fault points, and what steps have done is over by then.
+    let is_step_end =
+        |event: &&Event| run.scenario.calm.is_some() && matches!(event.kind, EventKind::StepEnded { .. });
+    let last_step_ns = run.history.events.iter().rfind(is_step_end).map_or(0, |event| event.at_ns);
+    run.faults
+        .iter()
+        .try_fold(last_step_ns, |since_ns, fault| Some(since_ns.max(fault.ended?.as_nanos() as u64)))
 }
 
 /// Whether [`unanswered`] reads an event.

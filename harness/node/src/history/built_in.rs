@@ -41,6 +41,8 @@ fn by_name<T>(checkers: impl IntoIterator<Item = (&'static str, T)>) -> LiteMap<
 pub enum Subject {
     /// Messages between processes.
     Messages,
+    /// Those of them that are one-way, and have a sequence number.
+    NumberedMessages,
     /// Monitors and their notices.
     Monitors,
     /// Global names.
@@ -53,7 +55,8 @@ impl Subject {
     /// The subject of one of the `built_in` checkers.
     pub fn of(checker: &str) -> Option<Self> {
         match checker {
-            "order" | "delivery" => Some(Self::Messages),
+            "order" => Some(Self::NumberedMessages),
+            "delivery" => Some(Self::Messages),
             "down-once" => Some(Self::Monitors),
             "names" => Some(Self::Names),
             finished::FINISHED => Some(Self::Work),
@@ -61,21 +64,25 @@ impl Subject {
         }
     }
 
-    /// Whether a history has such an event.
-    pub fn is_in(self, history: &History) -> bool {
-        history.events.iter().any(|event| match &event.kind {
-            EventKind::Received(_) => self == Self::Messages,
+    /// How many such events a history has.
+    pub fn count_in(self, history: &History) -> usize {
+        let events = history.events.iter().filter(|event| match &event.kind {
+            EventKind::Received(message) => {
+                self == Self::Messages || self == Self::NumberedMessages && message.kind == "data"
+            }
             EventKind::Monitored { .. } | EventKind::Notified { .. } => self == Self::Monitors,
             EventKind::Name { .. } => self == Self::Names,
             EventKind::Recorded { kind, .. } => self == Self::Work && kind == finished::BEGUN,
             _ => false,
-        })
+        });
+        events.count()
     }
 
     /// What has not happened in a history without such an event.
     pub const fn absence(self) -> &'static str {
         match self {
             Self::Messages => "no message was received",
+            Self::NumberedMessages => "no numbered one-way message was received",
             Self::Monitors => "no process was monitored",
             Self::Names => "no global name was registered",
             Self::Work => "no work has begun",

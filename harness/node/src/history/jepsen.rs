@@ -4,14 +4,14 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use regatta_linear::Verdict;
-use regatta_linear::jepsen::{Kind, Log, Options};
+use regatta_linear::jepsen::{Log, Options};
 use regatta_scenario::model::JEPSEN;
 use serde::Deserialize as _;
 
 use super::answers::OPERATIONS_OF;
 use super::checker::History;
 use super::event::EventKind;
-use super::linearizable::{ClientEvent, Linearizability, Progress};
+use super::linearizable::{ClientEvent, Linearizability};
 
 /// Each event holds a line of a client. Its number identifies the process.
 pub(crate) struct PrintedOperations;
@@ -22,12 +22,6 @@ impl Linearizability for PrintedOperations {
             let help = problem.help.map(|help| format!("\n{help}")).unwrap_or_default();
             format!("in history-{JEPSEN}.edn, {}{help}", problem.message)
         })
-    }
-
-    fn progress(&self, history: &History) -> Result<Progress, String> {
-        let log = log(history)?;
-        let ends = || log.entries().map(|(_, kind)| kind).filter(|kind| *kind != Kind::Invoke);
-        Ok(Progress { ended: ends().count(), answered: ends().filter(|kind| *kind == Kind::Ok).count() })
     }
 
     fn export(&self, history: &History) -> Result<String, String> {

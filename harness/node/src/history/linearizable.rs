@@ -20,20 +20,8 @@ pub trait Linearizability: Send + Sync {
     /// Whether the clients' operations are linearizable.
     fn verdict(&self, history: &History) -> Result<Verdict, String>;
 
-    /// How many of those operations have ended.
-    fn progress(&self, history: &History) -> Result<Progress, String>;
-
     /// The operations in Jepsen's format.
     fn export(&self, history: &History) -> Result<String, String>;
-}
-
-/// How many operations have ended, and how many of those with an answer.
-#[derive(Debug, Clone, Copy)]
-pub struct Progress {
-    /// The operations that have ended in any way.
-    pub ended: usize,
-    /// The operations that got an answer.
-    pub answered: usize,
 }
 
 /// What the client of a model records. The number identifies the operation.
@@ -82,11 +70,6 @@ where
 {
     fn verdict(&self, history: &History) -> Result<Verdict, String> {
         Ok(check(&self.model, &(self.read)(history)?))
-    }
-
-    fn progress(&self, history: &History) -> Result<Progress, String> {
-        let operations = (self.read)(history)?;
-        Ok(Progress { ended: operations.ended(), answered: operations.answered() })
     }
 
     fn export(&self, history: &History) -> Result<String, String> {

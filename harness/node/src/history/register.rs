@@ -11,7 +11,7 @@ use super::event::{EventKind, RegisterOperation};
 use super::linearizable::{Linearizability, Modelled, Operations};
 
 /// The name of the checker.
-pub(crate) const LINEARIZABLE: &str = "linearizable";
+pub const LINEARIZABLE: &str = "linearizable";
 
 pub(crate) fn checker() -> Arc<dyn Linearizability> {
     Arc::new(Modelled { model: Register::default(), read: operations })

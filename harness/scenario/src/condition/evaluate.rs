@@ -5,6 +5,7 @@ use std::ops::Range;
 use regatta_types::Words as _;
 
 use super::budget::{Budget, ELEMENT_STEPS, OPERATION_STEPS};
+use super::coverage::Seen;
 use super::datum::{Datum, List, Type};
 use super::expression::{Expression, Function, Kind, Loop, Macro};
 use super::no_value::{BOOLEAN, LIST_OR_MAP, NoValue};
@@ -32,8 +33,8 @@ pub(super) struct Scope<'a> {
     observation: &'a Observation,
     pub(super) locals: Vec<(&'a str, Datum)>,
     pub(super) budget: Budget,
-    /// Which parts have had a value, by their ids. Empty unless the caller wants to know.
-    pub(super) had_value: &'a mut [bool],
+    /// What the parts have been, by their ids. Empty unless the caller wants to know.
+    pub(super) seen: &'a mut [Seen],
     patterns: Patterns,
 }
 
@@ -41,7 +42,7 @@ impl<'a> Scope<'a> {
     /// A scope in which evaluations may take `steps` in all.
     pub(super) fn new(observation: &'a Observation, steps: usize) -> Self {
         let budget = Budget::new(steps);
-        Self { observation, locals: Vec::new(), budget, had_value: &mut [], patterns: Patterns::default() }
+        Self { observation, locals: Vec::new(), budget, seen: &mut [], patterns: Patterns::default() }
     }
 
     /// Calls `act` while the variable `name` has this value.
@@ -55,8 +56,8 @@ impl<'a> Scope<'a> {
     pub(super) fn evaluate(&mut self, expression: &'a Expression) -> Result<Datum, Failure> {
         match self.compute(expression) {
             Ok(value) => {
-                if expression.id < self.had_value.len() {
-                    self.had_value[expression.id] = true;
+                if let Some(seen) = self.seen.get_mut(expression.id) {
+                    seen.add(&value);
                 }
                 Ok(value)
             }

@@ -22,7 +22,7 @@
 // | `shape`, `variables` | what is known about a value before a run; the fields of an observation |
 // | `check` | finds the flaws of an expression |
 // | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
-// | `coverage` | which parts have had a value in a run |
+// | `coverage`, `vacuity` | which parts have had a value in a run, and which have tested nothing |
 // | `intervals` | whether the interval of a search decides the result |
 // | `explain` | shows the value of each part |
 
@@ -42,6 +42,7 @@ mod operators;
 mod parse;
 mod pattern;
 mod shape;
+mod vacuity;
 pub mod value;
 mod variables;
 

@@ -1,6 +1,8 @@
 //! The JSON document of a run: what `regatta run --json` writes, and what every tool that compares runs reads.
 
 mod detection;
+#[doc(hidden)]
+pub mod evidence;
 pub mod explore;
 mod failures;
 mod figures;
@@ -61,6 +63,7 @@ pub struct RunDocument {
     /// The machine.
     pub machine: Machine,
     /// The runs, in order.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<evidence::RunJson>"))]
     pub scenarios: Vec<ScenarioResult>,
     /// The cells that were not run.
     pub deselected: Vec<Deselected>,

@@ -300,6 +300,10 @@ words! {
         FailedSteps = "failed-steps",
         /// In a run with two builds, a node refuses a request or reply that it cannot read.
         RefusedMessages = "refused-messages",
+        /// A check could not have failed, as when no read was answered. The report has a warning instead.
+        ///
+        /// `idle-faults` and `failed-steps` together imply this.
+        MissingEvidence = "missing-evidence",
     }
 }
 

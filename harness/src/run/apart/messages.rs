@@ -10,6 +10,7 @@ use regatta::Incarnation;
 use regatta_node::fault::emulator::Counts;
 use regatta_node::fault::network::Key;
 use regatta_scenario::PortableFault;
+use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::{Detection, Figures, Finding, ProcessExit, ProcessWait, Timeline};
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +55,8 @@ pub(super) struct Played {
     situations: BTreeMap<String, bool>,
     fault_points: BTreeMap<String, u64>,
     is_partly_judged: bool,
+    evidence: Option<Evidence>,
+    warnings: Vec<String>,
     notes: Vec<String>,
     escapes: Vec<String>,
     artifacts: Option<Box<Artifacts>>,
@@ -97,6 +100,8 @@ impl Played {
             situations: report.situations,
             fault_points: report.fault_points,
             is_partly_judged: report.is_partly_judged,
+            evidence: report.evidence,
+            warnings: report.warnings,
             notes: report.notes,
             escapes: report.escapes,
             artifacts: report.artifacts,
@@ -117,6 +122,8 @@ impl Played {
         report.situations = self.situations;
         report.fault_points = self.fault_points;
         report.is_partly_judged = self.is_partly_judged;
+        report.evidence = self.evidence;
+        report.warnings = self.warnings;
         report.notes = self.notes;
         report.escapes = self.escapes;
         report.artifacts = self.artifacts;

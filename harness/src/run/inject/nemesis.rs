@@ -69,7 +69,10 @@ impl FaultInjector {
                     () = &mut ends => return,
                 };
                 // A strike whose write has not come is better made late than left out.
-                due = aimed.unwrap_or(due);
+                match aimed {
+                    Ok(aimed) => due = aimed,
+                    Err(error) => self.session.faults.miss(&due.fault, error.message),
+                }
             }
 
             let Due { fault, turn } = due;
@@ -92,7 +95,7 @@ impl FaultInjector {
             match self.start(&fault, origin).await {
                 Ok(key) => plan.active[chosen] = Some(key),
                 // There may be no node to choose from, or it may be paused.
-                Err(error) => tracing::debug!(error.message, "a strike missed"),
+                Err(error) => self.session.faults.miss(&fault, error.message),
             }
         }
         // Faults without a duration last until the nemesis ends.

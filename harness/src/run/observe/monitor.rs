@@ -336,6 +336,11 @@ impl Monitor {
                 if holds {
                     let now = self.session.points.now();
                     if now - *since.get_or_insert(now) >= hold.unwrap_or_default() {
+                        if let Some(why) = uncounted(|| condition.vacuity(&observation)) {
+                            let step = self.session.results.lock().step_starts.len();
+                            self.session
+                                .warn(format!("step {step} (`await`) may have tested nothing: {why}"));
+                        }
                         return Ok(());
                     }
                 } else {

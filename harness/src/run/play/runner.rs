@@ -131,7 +131,7 @@ impl ScenarioRunner {
         *self.stage.lock() = Stage::Verdict;
         judge_exits(&self.session);
         // A checker may limit its own time.
-        system::real(|| judge_expectations(&self.session, &self.monitor, until));
+        let grounds = system::real(|| judge_expectations(&self.session, &self.monitor, until));
         judge_violations(&self.session);
         judge_builds(&self.session);
         judge_always(&self.session);
@@ -146,7 +146,8 @@ impl ScenarioRunner {
         if !passed && runs_programs(self.session.world) {
             self.monitor.label_waits().await;
         }
-        if !passed || options.explain {
+        report.evidence = Some(grounds.weigh(&self.session));
+        if self.session.has_findings() || options.explain {
             linear::export(&self.session, || collect_history(&self.session, until));
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }
@@ -169,6 +170,7 @@ impl ScenarioRunner {
         report.timeline = timeline(scenario, &self.session.shared.recorder.select(&timeline::is_shown));
         let mut results = results.lock();
         report.findings = std::mem::take(&mut results.findings);
+        report.warnings = results.take_warnings();
         report.notes = std::mem::take(&mut results.notes);
         report.accepted = std::mem::take(&mut results.accepted);
         let figures = scenario.loads.iter().filter_map(|load| results.loads.remove_entry(&load.id));

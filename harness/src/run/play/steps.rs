@@ -91,13 +91,13 @@ impl ScenarioRunner {
             Action::Start(nodes) => cluster.start_all(nodes.iter().map(String::as_str)).await?,
             Action::Kill(nodes) => {
                 for node in session.targets(nodes)? {
-                    session.kill(&node).await?;
+                    session.kill_in_step(index, &node).await?;
                 }
             }
             Action::Restart(nodes) => {
                 for node in session.targets(nodes)? {
                     if cluster.is_running(&node) {
-                        session.kill(&node).await?;
+                        session.kill_in_step(index, &node).await?;
                     }
                     cluster.start(&node).await?;
                 }

@@ -8,8 +8,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta_node::fault::emulator::Counts;
 use regatta_node::fault::network::{Key, OWN};
-use regatta_os::files::Writes;
-use regatta_scenario::Scenario;
 use regatta_scenario::model::{Fault, FaultKind, NodeFault};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -32,6 +30,7 @@ struct Faults {
     by_id: BTreeMap<String, Vec<Key>>,
     /// How many of the active faults keep nodes apart.
     separating: usize,
+    misses: BTreeMap<String, (u64, String)>,
 }
 
 impl Faults {
@@ -60,7 +59,7 @@ pub(crate) struct FaultRecord {
 }
 
 /// What started a fault.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum FaultOrigin {
     /// The step with this index.
     Step(usize),
@@ -105,7 +104,7 @@ impl FaultLog {
 
     /// Adds a fault that starts now.
     pub(crate) fn start(&self, fault: Fault, origin: FaultOrigin, now: Duration) -> Key {
-        let Faults { all, active, by_id, separating } = &mut *self.faults.lock();
+        let Faults { all, active, by_id, separating, .. } = &mut *self.faults.lock();
         let key = all.keys().last().map_or(OWN + 1, |last| last + 1);
         active.insert(key);
         if fault.kind.keeps_apart() {
@@ -166,31 +165,15 @@ impl FaultLog {
         Value::Object(shown.collect())
     }
 
-    /// The faults and nemeses that had no effect, with what started them.
-    pub(crate) fn without_effect(
-        &self,
-        scenario: &Scenario,
-        counts: &BTreeMap<Key, Counts>,
-        writes: &Writes,
-    ) -> Vec<(FaultOrigin, String)> {
-        let mut found = Vec::new();
-        // A nemesis may miss now and then. It has to hit once.
-        let mut nemeses = vec![0; scenario.nemeses.len()];
-        for (key, record) in &self.faults.lock().all {
-            let of_disk =
-                if let FaultKind::Nodes(fault, _) = record.fault.kind { fault.of_disk() } else { None };
-            let has_hit_nodes = of_disk.is_none_or(|fault| writes.has_had_effect(fault));
-            let nodes = if has_hit_nodes { record.nodes.len() as u64 } else { 0 };
-            let hits = nodes + counts.get(key).map_or(0, |counts| counts.hits);
-            match record.origin {
-                FaultOrigin::Nemesis(index) => nemeses[index] += hits,
-                FaultOrigin::Step(_) if hits == 0 => found.push((record.origin, record.describe())),
-                FaultOrigin::Step(_) | FaultOrigin::Manual => {}
-            }
-        }
-        let missed = nemeses.iter().enumerate().filter(|(_, hits)| **hits == 0);
-        found.extend(missed.map(|(index, _)| (FaultOrigin::Nemesis(index), "the nemesis".to_owned())));
-        found
+    /// A strike of a nemesis has found no node, or not the write that it was aimed at.
+    pub(crate) fn miss(&self, fault: &Fault, why: String) {
+        let name = fault.id.as_deref().unwrap_or(fault.name).to_owned();
+        self.faults.lock().misses.entry(name).or_insert((0, why)).0 += 1;
+    }
+
+    /// By the name of the fault: how many strikes have missed, and why the first did.
+    pub(crate) fn misses(&self) -> BTreeMap<String, (u64, String)> {
+        self.faults.lock().misses.clone()
     }
 }
 

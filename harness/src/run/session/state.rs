@@ -24,6 +24,9 @@ use super::options::RunOptions;
 use super::step::StepState;
 use crate::world::Cluster;
 
+/// More warnings would hide the verdict. The others are counted.
+const WARNINGS_MAX: usize = 20;
+
 /// One run.
 pub(crate) struct Session {
     pub(crate) scenario: Arc<Scenario>,
@@ -47,6 +50,11 @@ pub(crate) struct Results {
     pub(crate) steps: Vec<StepState>,
     /// What limits the worth of a run that passes.
     pub(crate) notes: Vec<String>,
+    /// What the file asks for and the run has not tested.
+    warnings: Vec<String>,
+    warnings_left_out: u64,
+    /// For each kill by a step or a fault: when it was complete, and the node.
+    pub(crate) killed: Vec<(Duration, String)>,
     /// When each step started, as far as the run has come.
     pub(crate) step_starts: Vec<Duration>,
     /// The figures of loads that have ended, by id.
@@ -56,6 +64,15 @@ pub(crate) struct Results {
     pub(crate) accepted: Vec<String>,
     /// What checkers add to the folder of the run, by file name.
     pub(crate) files: BTreeMap<String, String>,
+}
+
+impl Results {
+    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
+        if self.warnings_left_out > 0 {
+            self.warnings.push(format!("and {} more", std::mem::take(&mut self.warnings_left_out)));
+        }
+        std::mem::take(&mut self.warnings)
+    }
 }
 
 impl Session {
@@ -121,6 +138,19 @@ impl Session {
         }
     }
 
+    /// Adds something that the file asks for and the run has not tested, unless the run has that warning already.
+    pub(crate) fn warn(&self, warning: String) {
+        let mut results = self.results.lock();
+        if results.warnings.contains(&warning) {
+            return;
+        }
+        if results.warnings.len() < WARNINGS_MAX {
+            results.warnings.push(warning);
+        } else {
+            results.warnings_left_out += 1;
+        }
+    }
+
     pub(crate) fn has_findings(&self) -> bool {
         !self.results.lock().findings.is_empty()
     }
@@ -178,6 +208,15 @@ impl Session {
         self.kill_by(node, self.cluster.kill(node)).await
     }
 
+    /// Like [`kill`](Self::kill), for the step with this index.
+    pub(crate) async fn kill_in_step(&self, step: usize, node: &str) -> Result<(), NodeError> {
+        self.kill(node).await?;
+        if let Some(step) = self.results.lock().steps.get_mut(step) {
+            step.killed.push(node.to_owned());
+        }
+        Ok(())
+    }
+
     /// Like [`kill`](Self::kill), with another way to end the node.
     pub(crate) async fn kill_by(
         &self,
@@ -187,6 +226,7 @@ impl Session {
         let at = self.points.now();
         killing.await?;
         self.kills.lock().push((at, node.to_owned()));
+        self.results.lock().killed.push((self.points.now(), node.to_owned()));
         Ok(())
     }
 

@@ -9,6 +9,8 @@ pub(crate) struct StepState {
     pub(crate) outcome: StepOutcome,
     pub(crate) reply: Value,
     pub(crate) error: String,
+    /// The nodes that it has killed.
+    pub(crate) killed: Vec<String>,
 }
 
 impl StepState {

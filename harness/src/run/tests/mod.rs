@@ -1,5 +1,6 @@
 //! Whole runs.
 
+mod evidence;
 mod folders;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod generator;

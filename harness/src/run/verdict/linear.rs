@@ -3,7 +3,7 @@
 //! The built-in behaviour `client` and its checker `linearizable` write the same files as a client from `add_client`.
 
 use regatta_linear::Verdict;
-use regatta_node::history::{History, Linearizability, Progress};
+use regatta_node::history::{History, Linearizability};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
 
@@ -15,13 +15,10 @@ pub(crate) fn check(
     name: &str,
     checker: &dyn Linearizability,
     history: &History,
-    least_answered: Option<f64>,
 ) -> Option<Finding> {
     let violates = format!("the history violates `{name}`");
     let (outcome, message, values) = match checker.verdict(history) {
-        Ok(Verdict::Linearizable) => {
-            return check_progress(session, name, checker.progress(history).ok()?, least_answered);
-        }
+        Ok(Verdict::Linearizable) => return None,
         Ok(Verdict::Violation(violation)) => {
             keep(session, "timeline", name, "svg", violation.timeline());
             (Outcome::Fail, violates, violation.to_string())
@@ -32,25 +29,6 @@ pub(crate) fn check(
         Err(why) => (Outcome::Fail, format!("a client of `{name}` went wrong"), why),
     };
     Some(Finding { values: Some(values), ..finding(outcome, "", message) })
-}
-
-/// A service that answers little is easily linearizable.
-fn check_progress(session: &Session, name: &str, progress: Progress, least: Option<f64>) -> Option<Finding> {
-    let Progress { ended, answered } = progress;
-    let text = format!("only {answered} of {ended} operations of `{name}` were answered");
-    let is_below = |share: f64| (answered as f64) < share * ended as f64;
-
-    match least {
-        Some(least) => {
-            is_below(least).then(|| finding(Outcome::Fail, "", format!("{text}, and `answered` is {least}")))
-        }
-        None => {
-            if is_below(NOTED_BELOW) {
-                session.note(format!("{text}, so the run proves little; `answered` can demand more"));
-            }
-            None
-        }
-    }
 }
 
 /// Keeps the operations of each such checker that the scenario names, in Jepsen's format.
@@ -73,7 +51,5 @@ fn keep(session: &Session, kind: &str, checker: &str, extension: &str, content: 
     session.results.lock().files.insert(format!("{kind}-{checker}.{extension}"), content);
 }
 
-/// The share of answered operations below which a report has a note.
-const NOTED_BELOW: f64 = 0.5;
 /// Characters of a checker's name in that of a file.
 const NAME_MAX: usize = 50;

@@ -3,20 +3,25 @@
 mod arguments;
 mod artifacts;
 mod blame;
+mod checks;
+mod clients;
+mod doubts;
+mod grounds;
 mod judge;
 pub(super) mod linear;
 mod rates;
 mod reach;
 mod report;
 mod skipped;
+mod strikes;
 pub(super) mod timeline;
 
 pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
+pub(crate) use checks::judge_expectations;
 pub(crate) use judge::{
-    EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_expectations,
-    judge_violations,
+    EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
 };
 pub(crate) use report::COMMAND;
 pub use report::RunReport;

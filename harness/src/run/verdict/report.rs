@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::{
     Detection, Figures, Finding, Machine, Outcome, ProcessExit, ProcessWait, Timeline,
 };
-use regatta_scenario::{Scenario, World, exit};
+use regatta_scenario::{Scenario, World};
 
 use super::artifacts::Artifacts;
+use super::grounds;
 use crate::run::session::finding;
 use crate::world::{HostClock, KeptNode, PreviousBuild};
 
@@ -75,6 +77,10 @@ pub struct RunReport {
     pub(crate) fault_points: BTreeMap<String, u64>,
     /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
     pub(crate) is_partly_judged: bool,
+    /// What the run has examined and reached, if it came as far as its checks.
+    pub(crate) evidence: Option<Evidence>,
+    /// What the file asks for and the run has not tested.
+    pub(crate) warnings: Vec<String>,
     /// What limits the worth of a run that passes.
     pub(crate) notes: Vec<String>,
     /// In `sim`: what the service has used that cannot repeat, each as a sentence.
@@ -86,7 +92,7 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// The report of a run that has not started.
+    /// The report of a run that has not started. Only [`judge`](Self::judge) can make it a pass.
     pub(crate) fn new(scenario: Arc<Scenario>, world: World, seed: u64) -> Self {
         Self {
             scenario,
@@ -96,7 +102,7 @@ impl RunReport {
             time_factor: None,
             previous: None,
             command: COMMAND.into(),
-            outcome: Outcome::Pass,
+            outcome: Outcome::Internal,
             duration: Duration::ZERO,
             virtual_time: None,
             digest: None,
@@ -116,6 +122,8 @@ impl RunReport {
             situations: BTreeMap::new(),
             fault_points: BTreeMap::new(),
             is_partly_judged: false,
+            evidence: None,
+            warnings: Vec::new(),
             notes: Vec::new(),
             escapes: Vec::new(),
             artifacts: None,
@@ -128,6 +136,12 @@ impl RunReport {
     #[must_use]
     pub const fn situations(&self) -> &BTreeMap<String, bool> {
         &self.situations
+    }
+
+    /// What the file asks for and the run has not tested, such as a fault that no operation met. Each is a sentence.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// The hosts that [`DockerOptions::hosts`](crate::world::DockerOptions::hosts) names, with their clocks. One on which no
@@ -162,11 +176,14 @@ impl RunReport {
         self.judge();
     }
 
-    /// Sets the outcome to that of the worst finding.
+    /// Sets the outcome from the findings and the evidence.
     pub(crate) fn judge(&mut self) {
-        let code = exit::combine(self.findings.iter().map(|finding| finding.outcome.code()));
-        let worst =
-            self.findings.iter().map(|finding| finding.outcome).find(|outcome| outcome.code() == code);
-        self.outcome = worst.unwrap_or(Outcome::Pass);
+        match grounds::outcome(&self.scenario, &self.findings, self.evidence.as_ref()) {
+            Some(outcome) => self.outcome = outcome,
+            None => {
+                let message = "the run has neither a finding nor the evidence for a pass";
+                self.add(Outcome::Internal, "harness", message.to_owned());
+            }
+        }
     }
 }

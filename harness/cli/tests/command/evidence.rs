@@ -1,0 +1,74 @@
+//! The evidence of clients that are programs, in the report and in the JSON.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::folder::Folder;
+
+const JUDGED: &str = "expect = [{ id = 'it', history = 'jepsen' }]";
+
+/// A client that puts a value, and then ends a `:get` as `end`.
+fn scenario(end: &str, keys: &str) -> String {
+    format!(
+        r#"about = "x"
+node = [{{ name = "n" }}]
+step = [{{ run = {{ on = "n", command = ["test", "-e", "over"], retry = true }} }}]
+{keys}
+[[process]]
+on = "n"
+label = "ann"
+history = "jepsen"
+command = ["sh", "-c", '''
+say() {{ echo "{{:process 0, :type :$1, :f :$2, :key 1, :value 7}}"; }}
+say invoke put; say ok put; say invoke get; say {end} get; touch over''']
+"#
+    )
+}
+
+/// Returns the run as the JSON has it.
+#[track_caller]
+fn runs(text: &str, code: i32, parts: &[&str]) -> Value {
+    let folder = Folder::new();
+    folder.write("it.toml", text);
+    let ended = folder.regatta(["run", "it.toml", "--time-factor", "5", "--json", "it.json"]);
+    assert!(ended.code == Some(code) && parts.iter().all(|part| ended.text.contains(part)), "{}", ended.text);
+
+    let json = fs::read_to_string(folder.path().join("it.json")).expect("it is written");
+    serde_json::from_str::<Value>(&json).expect("it is JSON")["scenarios"][0].take()
+}
+
+#[test]
+fn a_pass_shows_its_operations_by_kind_and_by_client() {
+    let run = runs(&scenario("ok", JUDGED), 0, &["evidence  2 of 2 operations answered (1 get, 1 put)"]);
+    assert_eq!(run["evidence"]["checks"], json!([{ "id": "it", "result": { "held": { "answers": 2 } } }]));
+    assert_eq!(run["evidence"]["clients"][0]["label"], "ann");
+    assert_eq!(run["evidence"]["clients"][0]["operations"]["get"]["answered"], 1);
+    assert_eq!(run["warnings"], Value::Null);
+}
+
+#[test]
+fn a_history_without_an_answered_read_passes_only_on_purpose() {
+    runs(&scenario("info", JUDGED), 2, &["no `get` was answered", "missing-evidence"]);
+
+    let run = runs(&scenario("info", &format!("tolerate = ['missing-evidence']\n{JUDGED}")), 0, &["warning"]);
+    assert!(run["warnings"][0].as_str().is_some_and(|it| it.contains("no `get` was answered")), "{run}");
+}
+
+#[test]
+fn a_client_that_prints_nothing_makes_the_run_invalid() {
+    let silent = "[[process]]\non = 'n'\nlabel = 'bob'\nhistory = 'jepsen'\ncommand = ['sleep', '999']";
+    runs(&(scenario("ok", JUDGED) + silent), 2, &["`bob` printed no operation"]);
+}
+
+#[test]
+fn a_history_that_nothing_judges_makes_the_run_invalid_and_check_warns_of_it() {
+    runs(&scenario("ok", ""), 2, &["no expectation judges the operations of `ann`"]);
+
+    for (keys, warns) in [("", true), (JUDGED, false)] {
+        let folder = Folder::new();
+        folder.write("it.toml", scenario("ok", keys));
+        let text = folder.regatta(["check", "it.toml"]).text;
+        assert_eq!(text.contains("no expectation judges this history"), warns, "{text}");
+    }
+}

@@ -1,0 +1,82 @@
+//! Finds the part of a condition that has had nothing to test, such as `all` over a list that was always empty.
+//!
+//! That may be intended, so it is only ever a warning. A condition that plainly asks for an empty list gets none.
+
+use super::coverage::{Coverage, Seen};
+use super::expression::{Expression, Function, Kind, Macro, Operator};
+use super::{Condition, Observation, variables};
+
+impl Condition {
+    /// Why the condition has tested nothing in this observation, if that is so.
+    #[must_use]
+    pub fn vacuity(&self, observation: &Observation) -> Option<String> {
+        let mut coverage = Coverage::default();
+        coverage.evaluate(self, observation).ok()?;
+        coverage.vacuity(self)
+    }
+}
+
+impl Coverage {
+    /// Why the condition has tested nothing in any of its evaluations, if that is so.
+    pub(crate) fn vacuity(&self, condition: &Condition) -> Option<String> {
+        if !condition.words().any(|word| variables().any(|variable| variable == word)) {
+            return Some("it reads no variable".to_owned());
+        }
+        self.untested(&condition.expression, &condition.source)
+    }
+
+    fn untested(&self, part: &Expression, source: &str) -> Option<String> {
+        let within = |part| self.untested(part, source);
+        let if_empty = |list: &Expression| {
+            (self.seen(list) == Seen::Empty).then(|| format!("`{}` was empty", list.text(source)))
+        };
+
+        match &part.kind {
+            Kind::Macro(over) if over.kind == Macro::All || is_filter(&over.range) => {
+                if_empty(&over.range).or_else(|| within(&over.body))
+            }
+            Kind::Macro(over) => within(&over.body),
+            Kind::Binary(operator, left, right) => if_empty(bounded_filter(*operator, left, right)?),
+            Kind::Any(parts) => match parts.as_slice() {
+                // `!a || b` says that `a` implies `b`.
+                [guard, .., claim]
+                    if is_negative(guard)
+                        && self.seen(guard) != Seen::Nothing
+                        && self.seen(claim) == Seen::Nothing =>
+                {
+                    Some(format!("`{}` was never evaluated", claim.text(source)))
+                }
+                _ => parts.iter().find_map(within),
+            },
+            Kind::All(parts) => parts.iter().find_map(within),
+            Kind::Not(operand) => within(operand),
+            Kind::Conditional(_, yes, no) => within(yes).or_else(|| within(no)),
+            _ => None,
+        }
+    }
+}
+
+/// The list in "at most one leader": a filter whose size is compared with a bound that allows some elements.
+fn bounded_filter<'a>(
+    operator: Operator,
+    size: &'a Expression,
+    bound: &Expression,
+) -> Option<&'a Expression> {
+    let (Kind::Call(Function::Size, arguments), Kind::Literal(bound)) = (&size.kind, &bound.kind) else {
+        return None;
+    };
+    let allowed = match operator {
+        Operator::LessOrEqual | Operator::Greater => bound.as_whole()?,
+        Operator::Less | Operator::GreaterOrEqual => bound.as_whole()? - 1,
+        _ => return None,
+    };
+    arguments.first().filter(|list| allowed > 0 && is_filter(list))
+}
+
+fn is_filter(part: &Expression) -> bool {
+    matches!(&part.kind, Kind::Macro(over) if over.kind == Macro::Filter)
+}
+
+const fn is_negative(part: &Expression) -> bool {
+    matches!(part.kind, Kind::Not(_) | Kind::Binary(Operator::NotEqual, ..))
+}

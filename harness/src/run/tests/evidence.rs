@@ -1,0 +1,261 @@
+//! A run passes only with evidence, and warns of what it has not tested.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use regatta_linear::{Register, RegisterInput, Reply, from_fn};
+use regatta_node::behaviour::{Behaviours, Client, Failure};
+use regatta_scenario::document::Outcome;
+use regatta_scenario::document::evidence::{CheckResult, Examined};
+use regatta_scenario::random::Random;
+use regatta_scenario::{World, load_str};
+use serde::{Deserialize, Serialize};
+
+use crate::run::{RunOptions, RunReport, Skip, run};
+
+const SLEEP: &str = "{ sleep = '1s' }";
+const JUDGED: &str = "expect = [{ id = 'it', history = 'user' }]";
+
+#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+enum Account {
+    Deposit,
+    Balance,
+}
+
+/// A correct register. It refuses the kind `args.refuses`, and with `args.hangs` it answers nothing.
+async fn perform(client: Client, input: RegisterInput<u64>) -> Result<Reply<u64>, Failure> {
+    if client.setup.number("hangs", 0) > 0 {
+        std::future::pending::<()>().await;
+    }
+    let value = client.setup.shared::<Mutex<Option<u64>>>();
+    match (input, client.setup.text("refuses")) {
+        (RegisterInput::Write(new), None | Some("read")) => {
+            *value.lock() = Some(new);
+            Ok(Reply::Done)
+        }
+        (RegisterInput::Read, None | Some("write")) => Ok(Reply::from(*value.lock())),
+        _ => Err(Failure::NoEffect("404".to_owned())),
+    }
+}
+
+fn played(text: &str) -> RunReport {
+    let draw = |random: &mut Random| {
+        if random.happens(0.5) { RegisterInput::Read } else { RegisterInput::Write(random.below(9)) }
+    };
+    let mut behaviours = Behaviours::default();
+    behaviours.add_client("user", Register::default(), draw, perform);
+    behaviours.add_client("writer", Register::default(), |_| RegisterInput::Write(1), perform);
+    behaviours.add_workload("visitor", async |_, _| Ok(()));
+    behaviours.add_client(
+        "saver",
+        from_fn((), |(), input: &Account| (*input == Account::Balance).then_some(0)),
+        |random| if random.happens(0.5) { Account::Deposit } else { Account::Balance },
+        async |client, input| match (input, client.setup.text("refuses")) {
+            (Account::Deposit, _) => Ok(None),
+            (Account::Balance, None) => Ok(Some(0)),
+            (Account::Balance, Some(_)) => Err(Failure::NoEffect("404".to_owned())),
+        },
+    );
+
+    let text = format!("about = 'x'\ntimeout = '60s'\nnode = [{{ name = 'n', count = 2 }}]\n{text}");
+    let mut cells =
+        load_str("x.toml", &text, &behaviours.vocabulary()).unwrap_or_else(|wrong| panic!("{wrong}"));
+    run(Arc::new(cells.swap_remove(0)), World::Sim, &RunOptions { behaviours, ..RunOptions::default() })
+}
+
+/// A file with the clients `c1`, `c2` and so on, which have these arguments.
+fn clients(args: &[&str], steps: &str, rest: &str) -> String {
+    let client = |(args, number)| {
+        format!("{{ on = 'n1', behaviour = 'user', label = 'c{number}', args = {{ {args} }} }}")
+    };
+    let all: Vec<String> = args.iter().zip(1..).map(client).collect();
+    format!("process = [{}]\nstep = [{steps}]\n{rest}", all.join(", "))
+}
+
+#[track_caller]
+fn is_clean(text: &str) -> RunReport {
+    let report = played(text);
+    assert!(
+        report.outcome == Outcome::Pass && report.warnings.is_empty(),
+        "{:#?} {:#?}",
+        report.findings,
+        report.warnings
+    );
+    report
+}
+
+#[track_caller]
+fn warns(text: &str, words: &str) -> RunReport {
+    let report = played(text);
+    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+    assert!(report.warnings.iter().any(|warning| warning.contains(words)), "{:#?}", report.warnings);
+    report
+}
+
+/// The run is invalid for this reason, and the key that it names turns that into a warning.
+#[track_caller]
+fn lacks_evidence(text: &str, words: &str) {
+    let report = played(text);
+    assert_eq!(report.outcome, Outcome::Invalid, "{:#?} {:#?}", report.findings, report.warnings);
+    let message = &report.findings[0].message;
+    assert!(message.contains(words) && message.contains("\"missing-evidence\" to `tolerate`"), "{message}");
+    warns(&format!("tolerate = ['missing-evidence']\n{text}"), words);
+}
+
+#[test]
+fn a_report_does_not_pass_without_the_result_of_each_check() {
+    let passed = is_clean(&clients(&[""], SLEEP, JUDGED));
+    let fresh = RunReport::new(passed.scenario.clone(), World::Sim, 1);
+    let mut partial = passed;
+    partial.evidence.as_mut().expect("it has passed").checks.clear();
+
+    for mut report in [fresh, partial] {
+        report.judge();
+        assert_eq!(report.outcome, Outcome::Internal);
+    }
+}
+
+#[test]
+fn the_evidence_counts_operations_by_client_and_by_fault() {
+    let steps = "{ sleep = '1s' }, { fault = { crash = 'n2', hold = '1s' } }, { sleep = '3s' }";
+    let report = warns(
+        &clients(&["count = 60", "count = 4"], steps, JUDGED),
+        "`c2` had no operation during the fault `crash`",
+    );
+    assert_eq!(report.warnings.len(), 1);
+
+    let evidence = report.evidence.expect("it has passed");
+    assert!(
+        matches!(evidence.checks[0].result, CheckResult::Held(Examined::Answers(count)) if count.get() == 64)
+    );
+    let kinds = &evidence.clients[0].operations;
+    assert_eq!(kinds["read"].answered + kinds["write"].answered, 60);
+
+    let fault = &evidence.faults[0];
+    assert_eq!(fault.nodes, ["n2"]);
+    assert!(
+        (15..25).contains(&fault.operations_during["c1"]) && fault.operations_during["c2"] == 0,
+        "{fault:?}"
+    );
+    assert_eq!(evidence.answered_since_fault, fault.operations_during["c1"] + fault.operations_after);
+
+    // A client cannot work while its own node is down.
+    is_clean(&clients(&[""], &steps.replace("n2", "n1"), JUDGED));
+}
+
+#[test]
+fn a_history_of_acknowledgements_is_invalid_with_any_model() {
+    let refused = clients(&["refuses = 'read'"], SLEEP, JUDGED);
+    lacks_evidence(&refused, "no `read` was answered");
+    lacks_evidence(&refused.replace("user", "saver"), "no `balance` was answered");
+
+    let plain = clients(&[""], SLEEP, JUDGED);
+    lacks_evidence(&plain.replace("user", "writer"), "no read was answered");
+    is_clean(&plain.replace("user", "saver"));
+    is_clean(&plain.replace("user", "visitor"));
+}
+
+#[test]
+fn with_added_faults_a_check_without_evidence_is_skipped() {
+    let rest = format!("tolerate = ['failed-steps', 'idle-faults']\n{JUDGED}");
+    let steps = "{ id = 'never', await = 'nodes.size() == 3', within = '1s' }";
+    let report = warns(&clients(&["refuses = 'read'"], steps, &rest), "step 1 (`await`) has failed");
+    assert!(matches!(report.skipped(&report.scenario.expectations[0]), Some((Skip::NoSubject, _))));
+    assert_eq!(report.evidence.expect("it has passed").tolerated_steps[0].id.as_deref(), Some("never"));
+}
+
+#[test]
+fn a_client_without_an_operation_is_invalid_unless_its_node_is_down() {
+    let args = ["", "every_ms = 60000"];
+    lacks_evidence(&clients(&args, SLEEP, JUDGED), "`c2` began no operation");
+    warns(&clients(&args, "{ sleep = '1s' }, { kill = { node = 'n1' } }", JUDGED), "`c2` had no operation");
+}
+
+#[test]
+fn operations_that_hang_count_against_answered() {
+    let args = ["count = 9", "hangs = 1, timeout_ms = 99000"];
+    let all = "expect = [{ id = 'it', history = 'user', answered = '100%' }]";
+    lacks_evidence(&clients(&args, "{ sleep = '11s' }", all), "1 operation that had been open for over 10 s");
+    warns(&clients(&args, "{ sleep = '2s' }", all), "the service may hang");
+
+    let restarted = played(&clients(&args, "{ sleep = '11s' }, { restart = { node = 'n1' } }", all));
+    assert_eq!(restarted.outcome, Outcome::Pass, "the operation has ended with its client");
+}
+
+#[test]
+fn the_timeouts_of_the_built_in_client_count_against_answered() {
+    let text = "process = [{ on = 'n1', behaviour = 'register' }, { on = 'n1', behaviour = 'client', args = { to = 'register' } }]
+        step = [{ sleep = '1s' }, STEP { sleep = '5s' }]
+        expect = [{ id = 'it', history = 'linearizable', answered = '100%' }]";
+    is_clean(&text.replace("STEP", ""));
+    let report = played(&text.replace("STEP", "{ pause = { process = 'register' } },"));
+    assert!(
+        report.failure().is_some_and(|it| it.message.contains("`answered` is 1")),
+        "{:#?}",
+        report.findings
+    );
+}
+
+#[test]
+fn a_weak_history_gets_a_warning() {
+    warns(&clients(&["refuses = 'write'"], SLEEP, JUDGED), "no `write` was answered");
+    warns(&clients(&["refuses = 'write'"], SLEEP, JUDGED), "has returned a value that was written");
+    warns(&clients(&["", "refuses = 'all'"], SLEEP, JUDGED), "`c2` got no answer");
+    warns(&clients(&[""], SLEEP, ""), "no expectation judges the operations of `c1`");
+    is_clean(&clients(&[""], SLEEP, "").replace("user", "visitor"));
+
+    let restart = "{ sleep = '1s' }, { restart = { node = 'n2' } }, { sleep = '1s' }";
+    warns(
+        &clients(&["count = 9"], restart, JUDGED),
+        "no read of `user` was answered once the fault `restart`",
+    );
+    is_clean(&clients(&[""], restart, JUDGED));
+}
+
+#[test]
+fn recovery_is_not_shown_by_clients_that_have_stopped() {
+    let steps = "{ sleep = '1s' }, { fault = { crash = 'n2', hold = '1s' } }, { sleep = '2s' }";
+    let again = "expect = [{ id = 'it', history = 'answers-again' }]";
+    lacks_evidence(&clients(&["count = 5"], steps, again), "no client got an answer after the faults");
+    is_clean(&clients(&[""], steps, again).replace("user", "visitor"));
+}
+
+#[test]
+fn a_condition_that_holds_over_nothing_gets_a_warning() {
+    let file = |rule: &str| {
+        format!("step = [{{ id = 'last', sleep = '100ms' }}]\nexpect = [{{ id = 'it', {rule} }}]")
+    };
+    for (rule, words) in [
+        ("always = 'nodes.filter(n, !n.running).all(n, n.ready)'", "`nodes.filter(n, !n.running)` was empty"),
+        ("finally = 'nodes.all(n, n.names.all(name, name.size() > 9))'", "`n.names` was empty"),
+        ("eventually = 'nodes.filter(n, !n.running).size() <= 1'", "was empty"),
+        ("always = 'nodes.size() != 3 || nodes[0].ready'", "`nodes[0].ready` was never evaluated"),
+        ("never = \"nodes.exists(n, 'stuck' in n.states)\"", "no node has reported a state"),
+        ("always = 'nodes[0].running', since = 'last'", "the run ends as soon as it applies"),
+    ] {
+        warns(&file(rule), words);
+    }
+    warns(
+        "step = [{ await = 'nodes.filter(n, !n.running).all(n, n.ready)' }]",
+        "step 1 (`await`) may have tested nothing",
+    );
+
+    is_clean(&file("always = 'nodes.filter(n, n.running).all(n, n.nodes_down == 0)'"));
+    is_clean(&file("always = 'nodes.filter(n, !n.running).size() == 0'"));
+}
+
+#[test]
+fn a_fault_that_reaches_nothing_gets_a_warning_where_the_run_stays_valid() {
+    warns(
+        "tolerate = ['idle-faults']\nstep = [{ fault = { isolate = 'n2' } }]",
+        "the fault `isolate` did nothing",
+    );
+
+    let nemesis = |other: &str| {
+        format!(
+            "step = [{{ sleep = '2s' }}]\nnemesis = [{{ every = '200ms', faults = [{{ pause = 'n2', hold = '1ms' }}, {other}] }}]"
+        )
+    };
+    warns(&nemesis("{ crash = { in_state = 'leader' } }"), "none reports the state `leader`");
+    is_clean(&nemesis(""));
+}

@@ -1,0 +1,328 @@
+//! Judges each expectation at the end of a run, and gathers what the run has tested.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use regatta_node::history::{
+    ANSWERS_AGAIN, AppliedFault, EVENTS_MAX, FinishedRun, History, LINEARIZABLE, NO_PANIC, Rules, Subject,
+    calm_since_ns,
+};
+use regatta_scenario::condition::Condition;
+use regatta_scenario::document::evidence::{CheckEvidence, Evidence, Examined, ToleratedStep};
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::judge::Verdict;
+use regatta_scenario::model::{Expectation, Rule, Tolerance};
+use regatta_scenario::swarm;
+use regatta_text::name_text;
+
+use super::clients::{Clients, declared};
+use super::grounds::{Checked, Gap, Grounds};
+use super::judge::{collect_history, collect_panics, is_judged, mention_panic};
+use super::strikes::Strikes;
+use super::{doubts, linear};
+use crate::run::inject::rule_of;
+use crate::run::observe::Monitor;
+use crate::run::session::{Session, StepOutcome, finding};
+
+/// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
+/// count: the others did not get the time to be met.
+///
+/// Panics are looked for all the same, and come first: what else went wrong is likely their consequence.
+pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Duration) -> Grounds {
+    let last = monitor.observe();
+    let checks = Checks::new(session, until);
+    let (verdicts, taken) = monitor.finish();
+
+    let mut results = Vec::new();
+    let mut gaps = Vec::new();
+    let mut vacuous = BTreeSet::new();
+    for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
+        if checks.is_complete {
+            verdict.end(expectation, monitor.since(expectation), &last);
+        }
+        let checked = checks.check(expectation, &verdict);
+        results.push(CheckEvidence { id: expectation.id.clone(), result: checked.result() });
+
+        let checker = if let Rule::History(name) = &expectation.rule { Some(name.as_str()) } else { None };
+        let about = |found| Finding {
+            line: Some(expectation.line),
+            what: format!("expectation `{}`", expectation.id),
+            ..found
+        };
+        let warning =
+            |text: &str| Gap::Warning(format!("expectation `{}` {text}", name_text(&expectation.id)));
+        match checked {
+            Checked::Held(_) => {
+                let doubt = doubts::about(session, expectation, &verdict);
+                gaps.extend(doubt.map(|why| warning(&format!("may have tested nothing: {why}"))));
+            }
+            Checked::Objected(found) if checker == Some(NO_PANIC) => {
+                session.results.lock().findings.splice(..0, found.into_iter().map(about));
+            }
+            Checked::Objected(found) => session.results.lock().findings.extend(found.into_iter().map(about)),
+            Checked::Vacuous(why) => {
+                vacuous.extend(checker);
+                gaps.push(Gap::NoEvidence(about(finding(Outcome::Invalid, "", why))));
+            }
+            Checked::AfterFailedStep => gaps.push(warning("was not judged, because a step has failed")),
+            Checked::CutShort => {}
+        }
+    }
+
+    let snapshots = session.scenario.snapshots.iter().zip(&taken);
+    for (snapshot, _) in snapshots.filter(|(_, taken)| checks.is_complete && !**taken) {
+        let message = format!("was never taken: the point `{}` was not reached", snapshot.after);
+        session.find(finding(Outcome::Fail, format!("snapshot `{}`", snapshot.id), message));
+    }
+    mention_panic(session, until);
+
+    gaps.extend(checks.clients().gaps(|checker| vacuous.contains(checker)));
+    checks.grounds(results, taken.iter().filter(|taken| **taken).count() as u64, gaps)
+}
+
+/// What the checks of one run share.
+struct Checks<'a> {
+    session: &'a Session,
+    /// When the history ends.
+    until: Duration,
+    /// Whether nothing went wrong before the checks.
+    is_complete: bool,
+    /// Copying the history takes time, and many runs do not need it.
+    history: OnceCell<Option<History>>,
+    clients: OnceCell<Clients<'a>>,
+}
+
+impl<'a> Checks<'a> {
+    fn new(session: &'a Session, until: Duration) -> Self {
+        let is_complete = !session.has_findings();
+        Self { session, until, is_complete, history: OnceCell::new(), clients: OnceCell::new() }
+    }
+
+    fn check(&self, expectation: &Expectation, verdict: &Verdict) -> Checked {
+        if !is_judged(self.session, expectation) {
+            return Checked::AfterFailedStep;
+        }
+        match &expectation.rule {
+            Rule::History(name) => self.check_history(name, expectation),
+            Rule::Always(condition)
+            | Rule::Never(condition)
+            | Rule::Sometimes(condition)
+            | Rule::Eventually { condition, .. }
+            | Rule::Finally { condition, .. } => self.check_condition(condition, expectation, verdict),
+        }
+    }
+
+    fn check_condition(
+        &self,
+        condition: &Condition,
+        expectation: &Expectation,
+        verdict: &Verdict,
+    ) -> Checked {
+        let source = condition.source().trim();
+        if let Some(undecided) = verdict.undecided() {
+            return finding(Outcome::Invalid, "", format!("`{source}` is {undecided}")).into();
+        }
+        match &verdict.failed {
+            Some(why) => {
+                let message = format!("`{}` {why}: {source}", expectation.kind);
+                Finding { values: verdict.values(expectation), ..finding(Outcome::Fail, "", message) }.into()
+            }
+            None if !self.is_complete => Checked::CutShort,
+            None => Checked::counted(
+                verdict.observations(),
+                Examined::Observations,
+                "no observation fell into its window",
+            ),
+        }
+    }
+
+    fn check_history(&self, name: &str, expectation: &Expectation) -> Checked {
+        let session = self.session;
+        let behaviours = &session.options.behaviours;
+        // A user's checker may have the name of a built-in one.
+        let built_in = Some(name).filter(|name| !behaviours.vocabulary().checkers.contains(*name));
+        if !self.is_complete && name != NO_PANIC {
+            return Checked::CutShort;
+        }
+
+        let panics =
+            (built_in == Some(NO_PANIC)).then(|| collect_panics(session, &expectation.except, self.until));
+        let history = match (
+            behaviours.rules.get(name),
+            panics.as_ref().map_or_else(|| self.history(), Option::as_ref),
+        ) {
+            (Some(rules), Some(history)) => {
+                let run = self.finished_run(history);
+                let mut found = check_rules(rules, &run);
+                found.extend(expectation.answered.map(|_| without_clients(name)));
+                return match built_in {
+                    _ if !found.is_empty() => Checked::Objected(found),
+                    Some(ANSWERS_AGAIN) => self.answers_after_faults(&run, expectation),
+                    _ => Checked::Held(Examined::Ran),
+                };
+            }
+            _ if !self.is_complete => return Checked::CutShort,
+            (_, None) => {
+                let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
+                return finding(Outcome::Invalid, "", message).into();
+            }
+            (None, Some(history)) => history,
+        };
+
+        match behaviours.linearizability.get(name) {
+            Some(checker) => linear::check(session, name, &**checker, history)
+                .map_or_else(|| self.clients().examined_by(name, expectation.answered), Checked::from),
+            None if expectation.answered.is_some() => without_clients(name).into(),
+            None => self.check_plain(name, built_in.and_then(Subject::of), history),
+        }
+    }
+
+    /// Runs a checker that can only accept or refuse. A built-in one has a `subject`.
+    fn check_plain(&self, name: &str, subject: Option<Subject>, history: &History) -> Checked {
+        let Some(checker) = self.session.options.behaviours.checker(name) else {
+            return finding(Outcome::Internal, "", format!("there is no checker `{name}`")).into();
+        };
+        if matches!(subject, Some(Subject::Messages | Subject::NumberedMessages))
+            && !self.session.shared.recorder.messages
+        {
+            let message = format!("`{name}` cannot be judged: a run with a load records no messages");
+            return finding(Outcome::Invalid, "", message).into();
+        }
+
+        if let Err(wrong) = checker(history) {
+            let message = format!("the history violates `{name}`");
+            return Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) }.into();
+        }
+        subject.map_or(Checked::Held(Examined::Ran), |subject| {
+            let if_none = format!("`{name}` had nothing to judge: {}", subject.absence());
+            Checked::counted(subject.count_in(history), Examined::Events, &if_none)
+        })
+    }
+
+    /// What `answers-again` has examined. It accepts clients that have stopped asking, and does not read the built-in one.
+    fn answers_after_faults(&self, run: &FinishedRun<'_>, expectation: &Expectation) -> Checked {
+        let clients = self.clients();
+        let has_clients = clients.checkers().iter().any(|checker| *checker != LINEARIZABLE);
+        if !has_clients {
+            // `explore` adds this check before it knows whether the file has clients.
+            if expectation.id == swarm::ANSWERS_AGAIN {
+                return Checked::Held(Examined::Ran);
+            }
+            return Checked::Vacuous(format!(
+                "`{ANSWERS_AGAIN}` had nothing to judge: the file has no client of your own"
+            ));
+        }
+
+        let since_ns = calm_since_ns(run).unwrap_or(u64::MAX);
+        let if_none = format!(
+            "`{ANSWERS_AGAIN}` had nothing to judge: no client got an answer after the faults, and none kept asking"
+        );
+        Checked::counted(
+            clients.answers().filter(|it| it.begun_ns >= since_ns).count(),
+            Examined::Answers,
+            &if_none,
+        )
+    }
+
+    fn finished_run<'h>(&'h self, history: &'h History) -> FinishedRun<'h> {
+        let Session { scenario, faults, cluster, .. } = self.session;
+        let faults = faults.records().into_iter().map(|(key, record)| {
+            let pairs = rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs);
+            AppliedFault::new(record.fault, record.started, record.ended, pairs)
+        });
+        FinishedRun::new(history, scenario, faults.collect(), cluster.lost(), self.until)
+    }
+
+    /// `None` if it is too long.
+    fn history(&self) -> Option<&History> {
+        self.history.get_or_init(|| collect_history(self.session, self.until)).as_ref()
+    }
+
+    fn clients(&self) -> &Clients<'a> {
+        self.clients.get_or_init(|| {
+            let may_have_some = self.history.get().is_some() || declared(self.session).next().is_some();
+            Clients::new(self.session, may_have_some.then(|| self.history()).flatten(), self.until)
+        })
+    }
+
+    /// Adds the evidence of the clients, faults, loads and steps to that of the checks.
+    fn grounds(&self, checks: Vec<CheckEvidence>, snapshots: u64, mut gaps: Vec<Gap>) -> Grounds {
+        if declared(self.session).next().is_some() && self.history().is_none() {
+            gaps.push(Gap::Warning(format!(
+                "the operations of the clients were neither judged nor counted: only {EVENTS_MAX} events are kept"
+            )));
+        }
+        let strikes = Strikes::new(self.session, self.clients());
+        gaps.extend(strikes.gaps());
+        let (faults, faults_left_out) = strikes.evidence();
+
+        let tolerated_steps = tolerated_steps(self.session);
+        gaps.extend(tolerated_steps.iter().map(|ToleratedStep { index, verb, error, .. }| {
+            let error = name_text(error.lines().next().unwrap_or_default());
+            Gap::Warning(format!(
+                "step {} (`{verb}`) has failed, which the file tolerates: {error}",
+                index + 1
+            ))
+        }));
+
+        let results = self.session.results.lock();
+        let unmeasured =
+            self.session.scenario.loads.iter().filter(|load| !results.loads.contains_key(&load.id));
+        gaps.extend(
+            unmeasured
+                .map(|load| Gap::Warning(format!("load `{}` has measured nothing", name_text(&load.id)))),
+        );
+
+        let evidence = Evidence {
+            checks,
+            clients: self.clients().evidence(),
+            faults,
+            faults_left_out,
+            answered_since_fault: strikes.answered_since_first(),
+            replies: results.loads.iter().map(|(id, figures)| (id.clone(), figures.replies)).collect(),
+            snapshots,
+            steps: results.steps.iter().filter(|step| step.has_succeeded()).count() as u64,
+            tolerated_steps,
+        };
+        Grounds { evidence, gaps }
+    }
+}
+
+fn tolerated_steps(session: &Session) -> Vec<ToleratedStep> {
+    if !session.scenario.tolerates(Tolerance::FailedSteps) {
+        return Vec::new();
+    }
+    let results = session.results.lock();
+    let steps = session.scenario.steps.iter().zip(&results.steps).enumerate();
+    let failed = steps.filter_map(|(index, (step, state))| {
+        let error = match state.outcome {
+            StepOutcome::Failed => state.error.clone(),
+            StepOutcome::Running => "the `timeout` of the run has ended the steps".to_owned(),
+            _ => return None,
+        };
+        Some(ToleratedStep { index, id: step.id.clone(), line: step.line, verb: step.verb.to_owned(), error })
+    });
+    failed.collect()
+}
+
+/// `answered` is a share of the operations of clients, which only a check of linearizability has.
+fn without_clients(checker: &str) -> Finding {
+    finding(Outcome::Invalid, "", format!("`{checker}` has no clients, so `answered` cannot be judged"))
+}
+
+/// One finding for each rule that is broken, with its first violation.
+fn check_rules(rules: &Rules, run: &FinishedRun<'_>) -> Vec<Finding> {
+    let mut violations = rules(run);
+    let mut reported = BTreeSet::new();
+    violations.retain(|violation| reported.insert(violation.rule.clone()));
+    let findings = violations.into_iter().map(|violation| {
+        let (outcome, message) = if violation.is_unjudged {
+            (Outcome::Invalid, format!("cannot judge {}", violation.rule))
+        } else {
+            (Outcome::Fail, format!("the history breaks a rule: {}", violation.rule))
+        };
+        Finding { values: Some(violation.details), ..finding(outcome, "", message) }
+    });
+    findings.collect()
+}

@@ -1,0 +1,257 @@
+//! What each fault has reached: packets, nodes, and the operations of clients.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use regatta_node::history::{ClientLog, End, Shows};
+use regatta_scenario::document::evidence::FaultEvidence;
+use regatta_scenario::document::{Finding, Outcome, Stretch};
+use regatta_scenario::model::{Action, FaultKind, NodeFault};
+use regatta_text::{name_text, plural};
+
+use super::clients::Clients;
+use super::grounds::{Gap, listed};
+use super::timeline::{is_shown, timeline};
+use crate::run::session::{FaultOrigin, Session, finding};
+use crate::world::runs_programs;
+
+/// The faults that the evidence lists. Each has a count for each client.
+const LISTED_MAX: usize = 1_000;
+
+/// The faults of a run, and the steps that kill nodes.
+pub(super) struct Strikes<'a> {
+    session: &'a Session,
+    clients: &'a Clients<'a>,
+    /// For each client.
+    times: Vec<Times<'a>>,
+    /// In the order of their start.
+    all: Vec<Strike>,
+}
+
+struct Strike {
+    origin: FaultOrigin,
+    name: String,
+    begun: Duration,
+    ended: Option<Duration>,
+    packets: u64,
+    nodes: Vec<String>,
+    effect: Effect,
+}
+
+/// Which clients can work during a strike.
+#[derive(PartialEq)]
+enum Effect {
+    /// None need to: it happens once, and what follows matters.
+    Instant,
+    /// Those on other nodes.
+    StopsNodes,
+    /// All.
+    Lasting,
+}
+
+impl Strike {
+    const fn has_reached(&self) -> bool {
+        self.packets > 0 || !self.nodes.is_empty()
+    }
+
+    fn spares(&self, node: &String) -> bool {
+        self.effect == Effect::Lasting || self.effect == Effect::StopsNodes && !self.nodes.contains(node)
+    }
+}
+
+impl<'a> Strikes<'a> {
+    pub(super) fn new(session: &'a Session, clients: &'a Clients<'a>) -> Self {
+        let mut all = faults(session);
+        all.extend(kills(session));
+        all.sort_by_key(|strike| strike.begun);
+        Self { session, clients, times: clients.logs.iter().map(Times::of).collect(), all }
+    }
+
+    /// Also returns how many are left out.
+    pub(super) fn evidence(&self) -> (Vec<FaultEvidence>, u64) {
+        let listed = self.all.iter().take(LISTED_MAX).map(|strike| FaultEvidence {
+            name: strike.name.clone(),
+            begun_s: strike.begun.as_secs_f64(),
+            ended_s: strike.ended.map(|ended| ended.as_secs_f64()),
+            packets: strike.packets,
+            nodes: strike.nodes.clone(),
+            operations_during: self
+                .times
+                .iter()
+                .map(|of| (of.log.label.clone(), of.during(strike)))
+                .collect(),
+            operations_after: self.times.iter().map(|of| of.after(strike)).sum(),
+        });
+        (listed.collect(), self.all.len().saturating_sub(LISTED_MAX) as u64)
+    }
+
+    pub(super) fn answered_since_first(&self) -> u64 {
+        let Some(first) = self.all.iter().find(|strike| strike.has_reached()) else { return 0 };
+        self.clients.answers().filter(|it| Duration::from_nanos(it.ended_ns) > first.begun).count() as u64
+    }
+
+    /// The faults that have reached nothing, or that nothing has tested.
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        let Session { scenario, shared, world, .. } = self.session;
+        // A nemesis may miss now and then, so the strikes of each of its faults count together.
+        let mut faults: BTreeMap<(FaultOrigin, &str), Vec<&Strike>> = BTreeMap::new();
+        for (index, nemesis) in scenario.nemeses.iter().enumerate() {
+            let names = nemesis.faults().map(|fault| fault.id.as_deref().unwrap_or(fault.name));
+            faults.extend(names.map(|name| ((FaultOrigin::Nemesis(index), name), Vec::new())));
+        }
+        for strike in &self.all {
+            faults
+                .entry((strike.origin, &strike.name))
+                .or_default()
+                .extend(strike.has_reached().then_some(strike));
+        }
+
+        let effective: BTreeSet<_> =
+            self.all.iter().filter(|it| it.has_reached()).map(|it| it.origin).collect();
+        let loads = timeline(scenario, &shared.recorder.select(&is_shown)).loads;
+        let last_reads = self.last_reads();
+        let mut gaps = Vec::new();
+        for ((origin, name), hits) in faults {
+            let fault = format!("the fault `{}`", name_text(name));
+            let (line, placed) = match origin {
+                FaultOrigin::Step(step) => {
+                    (Some(scenario.steps[step].line), format!("{fault} of step {}", step + 1))
+                }
+                FaultOrigin::Nemesis(_) => (None, format!("{fault} of the nemesis")),
+                FaultOrigin::Manual => continue,
+            };
+            if let Some(first) = hits.first() {
+                let blind = last_reads.iter().filter(|(_, last)| *last <= first.begun);
+                let blind = blind.map(|(what, _)| format!("no {what} was answered once {placed} had begun"));
+                gaps.extend(self.unmet(&hits, &placed, &loads).into_iter().chain(blind).map(Gap::Warning));
+            } else if line.is_some() {
+                gaps.push(idle(&fault, line));
+            } else if effective.contains(&origin) {
+                gaps.push(Gap::Warning(format!("{placed} did nothing: it never struck, or nothing met it")));
+            }
+        }
+
+        let nemeses = (0..scenario.nemeses.len()).map(FaultOrigin::Nemesis);
+        gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
+        gaps.extend(self.session.faults.misses().into_iter().map(|(name, (count, why))| {
+            Gap::Warning(format!(
+                "the fault `{}` missed its aim in {}: {why}",
+                name_text(&name),
+                plural(count, "strike")
+            ))
+        }));
+        // Other OS processes do not report their fault points.
+        if scenario.fault_points > 0.0 && !runs_programs(*world) && shared.instruments.fired().is_empty() {
+            gaps.push(Gap::Warning("`fault_points` did nothing: no fault point has fired".to_owned()));
+        }
+        gaps
+    }
+
+    /// Says which clients, or that the loads, have met none of these strikes of a fault.
+    fn unmet(&self, hits: &[&Strike], fault: &str, loads: &[Stretch]) -> Option<String> {
+        if self.times.is_empty() && !loads.is_empty() {
+            let meets = |load: &Stretch, strike: &Strike| {
+                let ended = strike.ended.filter(|_| strike.effect != Effect::Instant);
+                load.ended_s.is_none_or(|ended_s| ended_s > strike.begun.as_secs_f64())
+                    && ended.is_none_or(|ended| ended.as_secs_f64() > load.measured_s)
+            };
+            let is_met = loads.iter().any(|load| hits.iter().any(|strike| meets(load, strike)));
+            return (!is_met).then(|| format!("no load measured during {fault}"));
+        }
+
+        // A client without any operation has a message of its own.
+        let idle = self.times.iter().filter(|of| {
+            !of.ends.is_empty()
+                && hits.iter().any(|strike| strike.spares(&of.log.node))
+                && hits.iter().all(|strike| of.during(strike) == 0)
+        });
+        listed(idle.map(|of| &of.log.label)).map(|idle| format!("{idle} had no operation during {fault}"))
+    }
+
+    /// For each checker: what could show the damage of a fault, and when the last such operation began.
+    fn last_reads(&self) -> Vec<(String, Duration)> {
+        let last_of = |checker: &str| {
+            let reads = self.clients.most_shown(checker) > Shows::Nothing;
+            let operations = self.clients.operations(checker);
+            let telling = operations
+                .filter(|it| if reads { it.shows > Shows::Nothing } else { it.end == End::Answered });
+            let last = Duration::from_nanos(telling.map(|it| it.begun_ns).max()?);
+            Some((format!("{} of `{checker}`", if reads { "read" } else { "operation" }), last))
+        };
+        self.clients.checkers().into_iter().filter_map(last_of).collect()
+    }
+}
+
+/// The operations of a client, prepared for counting them by time.
+struct Times<'a> {
+    log: &'a ClientLog,
+    /// Ascending.
+    ends: Vec<Duration>,
+}
+
+impl<'a> Times<'a> {
+    fn of(log: &'a ClientLog) -> Self {
+        let mut ends: Vec<Duration> =
+            log.operations.iter().map(|it| Duration::from_nanos(it.ended_ns)).collect();
+        ends.sort_unstable();
+        Self { log, ends }
+    }
+
+    fn during(&self, strike: &Strike) -> u64 {
+        let before = self.ends.partition_point(|ended| *ended < strike.begun);
+        (self.ends.len() - before) as u64 - self.after(strike)
+    }
+
+    fn after(&self, strike: &Strike) -> u64 {
+        let ended = strike.ended.unwrap_or(Duration::MAX);
+        let begun = self.log.operations.partition_point(|it| Duration::from_nanos(it.begun_ns) <= ended);
+        (self.ends.len() - begun) as u64
+    }
+}
+
+fn idle(what: &str, line: Option<usize>) -> Gap {
+    let message = format!("{what} did nothing: no datagram or node met it");
+    Gap::IdleFault(Finding { line, ..finding(Outcome::Invalid, "fault", message) })
+}
+
+fn faults(session: &Session) -> Vec<Strike> {
+    let counts = session.cluster.counts();
+    let strikes = session.faults.records().into_iter().map(|(key, record)| {
+        let of_nodes = if let FaultKind::Nodes(fault, _) = record.fault.kind { Some(fault) } else { None };
+        let of_disk = of_nodes.and_then(|fault| fault.of_disk());
+        let has_hit_nodes = of_disk.is_none_or(|fault| session.shared.folders.writes.has_had_effect(fault));
+        Strike {
+            origin: record.origin,
+            name: record.name().to_owned(),
+            begun: record.started,
+            ended: record.ended,
+            packets: counts.get(&key).map_or(0, |counts| counts.hits),
+            nodes: if has_hit_nodes { record.nodes } else { Vec::new() },
+            effect: match of_nodes {
+                Some(NodeFault::Rebind) => Effect::Instant,
+                Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory | NodeFault::Pause) => {
+                    Effect::StopsNodes
+                }
+                _ => Effect::Lasting,
+            },
+        }
+    });
+    strikes.collect()
+}
+
+/// The steps `kill` and `restart` that have ended a node.
+fn kills(session: &Session) -> Vec<Strike> {
+    let results = session.results.lock();
+    let steps = session.scenario.steps.iter().zip(&results.step_starts).enumerate();
+    let killing = steps.filter(|(_, (step, _))| matches!(step.action, Action::Kill(_) | Action::Restart(_)));
+    let strikes = killing.map(|(index, (step, begun))| Strike {
+        origin: FaultOrigin::Step(index),
+        name: step.id.as_deref().unwrap_or(step.verb).to_owned(),
+        begun: *begun,
+        ended: Some(*begun),
+        packets: 0,
+        nodes: results.steps[index].killed.clone(),
+        effect: Effect::Instant,
+    });
+    strikes.filter(Strike::has_reached).collect()
+}

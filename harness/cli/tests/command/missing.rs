@@ -375,12 +375,14 @@ const IDLE: &str = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count =
 
 #[test]
 fn a_checker_is_invalid_if_it_had_nothing_to_judge_or_could_not_judge() {
-    for checker in ["order", "delivery", "down-once", "names", "finished", "answers-again"] {
+    for checker in ["order", "delivery", "names", "finished", "answers-again"] {
         let scenario = format!("{IDLE}{}", expect(&format!("history = '{checker}'")));
         let why = format!("`{checker}` had nothing to judge");
         runs(&scenario, 2, &[&why]);
         runs(&format!("tolerate = ['missing-evidence']\n{scenario}"), 0, &["warning", &why]);
     }
+    let unmonitored = format!("{IDLE}{}", expect("history = 'down-once'"));
+    runs(&unmonitored, 0, &["warning  `down-once` had nothing to judge"]);
     let judged = runs(&steady(&expect("history = 'names'")), 0, &[]);
     assert!(!judged.contains("nothing to judge"), "{judged}");
 

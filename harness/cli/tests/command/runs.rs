@@ -40,8 +40,10 @@ fn a_report_has_a_line_for_each_run_and_each_load() {
     let ended = project().regatta(["run", "--jobs", "1", "--time-factor", "4"]);
     let expected = [
         "pass a/crash # s",
+        "evidence # fault hit # node; # steps",
         "pass a/load # s",
         "ping median # µs, p99 # µs at # replies/s",
+        "evidence # responses to loads; # step",
         "deselected # scenarios tagged `long`; run it with --long",
         "",
         "# passed, # deselected in # s",
@@ -76,7 +78,17 @@ fn many_runs_write_no_progress_into_a_pipe_and_files_with_one_title_are_counted_
             .write(format!("scenarios/{service}/a/b.toml"), format!("{TWO}worlds = ['sim']\nstep = [{UP}]"));
     }
     let ended = folder.regatta(["run", "--seeds", "0..3"]);
-    assert_eq!(outline(&ended.text), ["pass a/b@sim # of #", "pass a/b@sim # of #", "", "# passed in # s"]);
+    assert_eq!(
+        outline(&ended.text),
+        [
+            "pass a/b@sim # of #",
+            "evidence # steps",
+            "pass a/b@sim # of #",
+            "evidence # steps",
+            "",
+            "# passed in # s"
+        ]
+    );
 }
 
 #[test]

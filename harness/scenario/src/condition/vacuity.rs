@@ -32,7 +32,10 @@ impl Coverage {
         };
 
         match &part.kind {
-            Kind::Macro(over) if over.kind == Macro::All || is_filter(&over.range) => {
+            // `list.all(x, x != 'a')` asks for an absence, which an empty list shows too.
+            Kind::Macro(over)
+                if over.kind == Macro::All && !is_negative(&over.body) || is_filter(&over.range) =>
+            {
                 if_empty(&over.range).or_else(|| within(&over.body))
             }
             Kind::Macro(over) => within(&over.body),
@@ -77,6 +80,13 @@ fn is_filter(part: &Expression) -> bool {
     matches!(&part.kind, Kind::Macro(over) if over.kind == Macro::Filter)
 }
 
-const fn is_negative(part: &Expression) -> bool {
-    matches!(part.kind, Kind::Not(_) | Kind::Binary(Operator::NotEqual, ..))
+fn is_negative(part: &Expression) -> bool {
+    match &part.kind {
+        Kind::Not(_) => true,
+        // A comparison of two literals selects the cells of a matrix.
+        Kind::Binary(Operator::NotEqual, left, right) => {
+            !matches!((&left.kind, &right.kind), (Kind::Literal(_), Kind::Literal(_)))
+        }
+        _ => false,
+    }
 }

@@ -253,7 +253,7 @@ fn a_fault_that_reaches_nothing_gets_a_warning_where_the_run_stays_valid() {
 
     let nemesis = |other: &str| {
         format!(
-            "step = [{{ sleep = '2s' }}]\nnemesis = [{{ every = '200ms', faults = [{{ pause = 'n2', hold = '1ms' }}, {other}] }}]"
+            "step = [{{ sleep = '2s' }}]\nnemesis = [{{ every = {{ mean = '200ms' }}, faults = [{{ pause = 'n2', hold = '1ms' }}, {other}] }}]"
         )
     };
     warns(&nemesis("{ crash = { in_state = 'leader' } }"), "none reports the state `leader`");

@@ -196,7 +196,14 @@ impl<'a> Checks<'a> {
         }
         subject.map_or(Checked::Held(Examined::Ran), |subject| {
             let if_none = format!("`{name}` had nothing to judge: {}", subject.absence());
-            Checked::counted(subject.count_in(history), Examined::Events, &if_none)
+            match subject.count_in(history) {
+                // Correct files have this checker without a monitor, as a guard against notices that no process has asked for.
+                0 if subject == Subject::Monitors => {
+                    self.session.warn(if_none);
+                    Checked::Held(Examined::Ran)
+                }
+                count => Checked::counted(count, Examined::Events, &if_none),
+            }
         })
     }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use regatta_node::behaviour::Behaviours;
 use regatta_node::history::{
     ANSWERS_AGAIN, ClientLog, End, History, LINEARIZABLE, Operation, Shows, client_logs,
 };
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{ClientEvidence, Examined, OperationCounts};
-use regatta_scenario::model::{Action, JEPSEN, Rule, SpawnResult};
+use regatta_scenario::model::{Action, JEPSEN, Rule, SpawnResult, StartMode};
 use regatta_text::{name_text, plural};
 
 use super::grounds::{Checked, Gap, listed};
@@ -92,7 +93,12 @@ impl<'a> Clients<'a> {
 
     /// Names the clients that could have worked, and have not.
     fn silence(&self, checker: &str) -> Option<String> {
-        let silent = self.of(checker).filter(|log| log.operations.is_empty() && self.is_awake(log));
+        // A node that a step starts may have come too late.
+        let had_time = |log: &ClientLog| {
+            self.is_awake(log)
+                && self.session.scenario.node(&log.node).is_some_and(|node| node.start == StartMode::Auto)
+        };
+        let silent = self.of(checker).filter(|log| log.operations.is_empty() && had_time(log));
         let silent = listed(silent.map(|log| &log.label))?;
         Some(if checker == JEPSEN {
             format!(
@@ -127,9 +133,11 @@ impl<'a> Clients<'a> {
 
     fn unjudged(&self, checker: &str) -> Option<Gap> {
         let own = self.session.options.behaviours.vocabulary().checkers;
-        let models = &self.session.options.behaviours.linearizability;
+        let Behaviours { linearizability, audits, .. } = &self.session.options.behaviours;
         let may_read = |rule: &Rule| match rule {
-            Rule::History(name) => own.contains(name) && !models.contains_key(name),
+            Rule::History(name) => {
+                own.contains(name) && !linearizability.contains_key(name) && !audits.contains_key(name)
+            }
             _ => rule.condition().is_none(),
         };
         if self.is_expected(checker) || self.session.scenario.expectations.iter().any(|it| may_read(&it.rule))

@@ -36,7 +36,7 @@ fn without_subject(session: &Session, condition: &Condition) -> Option<&'static 
     let reads = |field: &str| condition.words().any(|word| word == field);
     if reads("received")
         && FLAWS_OF_MESSAGES.into_iter().any(reads)
-        && session.shared.tallies.total().values().all(|counts| counts.messages == 0)
+        && session.shared.tallies.total().values().all(|counts| *counts == Default::default())
     {
         return Some("no process has received a message");
     }

@@ -32,11 +32,12 @@ pub(super) fn write(folder: &Path) -> io::Result<()> {
 
 const HEADING: &str = "The files of one run, the most useful first. `regatta replay FOLDER` repeats the run.";
 /// How the name of each file begins, and what it holds.
-const FILES: [(&str, &str); 15] = [
+const FILES: [(&str, &str); 16] = [
     (REPORT, "what went wrong, and the faults, events and lines of the log that lead up to it"),
     (BY_KEY, "each entity with its last state, and all that it handled"),
     (BY_TIME, "what all entities did, in the order of time, among the steps and faults"),
     ("log.txt", "the logs of all nodes in the order of time, with each fault point that fired"),
+    ("output-", "all that the command of a step or an expectation has printed, by its number and its node"),
     (SCENARIO, "the scenario as it was run"),
     ("disks", "the real files that the last crashes have left, by node and time"),
     ("views.txt", "the global names on which nodes disagree"),

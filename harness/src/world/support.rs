@@ -111,7 +111,7 @@ fn needs_simulated_disk(need: Capability) -> bool {
 }
 
 fn needs_namespaces(need: Capability) -> bool {
-    matches!((need.0, need.1), ("key", "command") | ("verb", "run"))
+    matches!((need.0, need.1), ("key", "command") | ("verb" | "rule", "run"))
 }
 
 fn needs_container(need: Capability) -> bool {

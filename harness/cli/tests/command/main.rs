@@ -23,6 +23,8 @@ mod gate_programs;
 mod init;
 mod init_versions;
 mod linear;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod machines;
 mod manual;
 mod missing;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
@@ -31,6 +33,8 @@ mod new;
 mod node;
 mod process;
 mod profiles;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod programs;
 mod project;
 mod prompt;
 mod results;

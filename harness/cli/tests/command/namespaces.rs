@@ -21,40 +21,45 @@ lists.all = { of = "web", each = "{{name}}={{ip}}", join = " " }
 ready = { http = { port = 80, path = "/about/me" }, contains = "{{name}}" }
 "#;
 
-fn run(text: &str) -> (Ended, Folder) {
+pub(crate) fn run(text: &str) -> (Ended, Folder) {
     let folder = Folder::new();
     folder.write("it.toml", text);
     (folder.regatta(["run", "it.toml", "--time-factor", "3", "--explain", "--report", "runs"]), folder)
 }
 
 #[track_caller]
-fn passes(text: &str) -> Folder {
+pub(crate) fn passes(text: &str) -> Folder {
     let (ended, folder) = run(text);
     assert_eq!(ended.code, Some(0), "{}", ended.text);
     folder
 }
 
 #[track_caller]
-fn fails(text: &str, with: &[&str]) {
+pub(crate) fn fails(text: &str, with: &[&str]) {
     let (ended, _) = run(text);
     assert!(ended.code == Some(1) && with.iter().all(|part| ended.text.contains(part)), "{}", ended.text);
 }
 
-fn kept(folder: &Folder, name: &str) -> Vec<u8> {
+pub(crate) fn kept(folder: &Folder, name: &str) -> Vec<u8> {
     let mut runs = fs::read_dir(folder.path().join("runs")).expect("runs").flatten();
     runs.find_map(|run| fs::read(run.path().join(name)).ok()).expect(name)
 }
 
 /// A step that runs a line of a shell on a node, until it succeeds.
-fn shell(on: &str, line: &str) -> String {
+pub(crate) fn shell(on: &str, line: &str) -> String {
     format!("[[step]]\nrun = {{ on = '{on}', command = ['sh', '-c', '''{line} '''], retry = true }}\n")
+}
+
+/// The same with one attempt.
+pub(crate) fn once(on: &str, line: &str) -> String {
+    shell(on, line).replace(", retry = true", "")
 }
 
 fn fetch(url: &str) -> String {
     format!(r#"python3 -c "import urllib.request as r; print(r.urlopen('{url}', timeout=2).read())""#)
 }
 
-fn one_program(keys: &str) -> String {
+pub(crate) fn one_program(keys: &str) -> String {
     format!("about = 'x'\nnode = [{{ name = 'n' }}]\n[[process]]\non = 'n'\n{keys}\n")
 }
 
@@ -66,8 +71,8 @@ fn each_node_is_a_machine_without_root_and_without_a_route_out() {
             &format!("{} | grep 'web2 is 2 of web1=10.77.0.1 web2=10.77.0.2'", fetch("http://web2/about/me")),
         ),
         shell("web", r#"test "$(uname -n)" = {{name}} && test "$(id -u)" != 0 && test "$PWD" = {{data}}"#),
-        // Below the heading, there is only the nodes' network.
-        shell("web", "test $(wc -l </proc/net/route) = 2 && grep -q 00004D0A /proc/net/route"),
+        // Below the heading, there are only the nodes' network, multicast and broadcast.
+        shell("web", "test $(cut -f2 /proc/net/route | paste -sd,) = Destination,00004D0A,000000E0,FFFFFFFF"),
         shell("web", "test -z \"$REGATTA_NODE\" && test $(ls /proc | grep -c '^[0-9]') -lt 12"),
     ];
     passes(&(WEB.to_owned() + &steps.concat()));

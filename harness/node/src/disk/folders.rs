@@ -81,7 +81,7 @@ impl DataFolders {
     }
 
     /// The folder that holds the real folders of all nodes.
-    pub(crate) fn root(&self) -> io::Result<PathBuf> {
+    pub fn root(&self) -> io::Result<PathBuf> {
         self.state.lock().root.path()
     }
 

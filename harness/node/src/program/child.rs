@@ -32,7 +32,7 @@ const OUTPUT_WITHIN: Duration = Duration::from_millis(200);
 pub(super) struct Child {
     /// Its first word, for messages.
     pub(super) name: String,
-    group: Pid,
+    pub(super) group: Pid,
     process: tokio::process::Child,
 }
 

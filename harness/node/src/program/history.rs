@@ -11,13 +11,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use regatta_linear::jepsen::{Kind, Log};
-use regatta_scenario::model::JEPSEN;
+use regatta_scenario::model::{CommandLine, JEPSEN, Piece, Template};
 use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use serde_json::json;
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
+use super::files::CommandFiles;
 use crate::behaviour::Setup;
 use crate::history::{ClientEvent, Event, EventKind, OPERATIONS_OF, Recorder, SERVICE_FAILED};
 
@@ -156,6 +157,20 @@ impl HistoryReader {
         let kind = EventKind::Recorded { node, label, kind, value: json!(event) };
         shared.recorder.add(Event { at_ns: at.as_nanos() as u64, kind });
     }
+}
+
+/// The command of a client, with the variable that lets Node.js print to the socket, also below a script or `npm`.
+///
+/// Node.js writes only to stream sockets (`uv_guess_handle` of libuv), which do not keep the time of each write.
+pub(super) fn with_node_options(command: &CommandLine, setup: &Setup) -> io::Result<CommandLine> {
+    const NAME: &str = "NODE_OPTIONS";
+    let script = CommandFiles::open(&setup.shared)?.script_for_node_js()?;
+    let option = Piece::Text(format!("--require {} ", json!(script.to_string_lossy())));
+
+    let (own, mut env): (Vec<_>, Vec<_>) = command.env.iter().cloned().partition(|(name, _)| name == NAME);
+    let pieces = std::iter::once(option).chain(own.into_iter().flat_map(|(_, value)| value.0));
+    env.push((NAME.to_owned(), Template(pieces.collect())));
+    Ok(CommandLine { arguments: command.arguments.clone(), env: env.into() })
 }
 
 /// The process and the type of a line; `None` if it is empty, or not about a client.

@@ -4,13 +4,13 @@ use std::future::pending;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use futures_util::future::{join_all, try_join, try_join_all};
+use futures_util::future::{join_all, try_join_all, try_join3};
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
 use regatta_scenario::model::{Program, StopSignal};
@@ -19,11 +19,15 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::child::{Child, LastLines};
-use super::history::HistoryReader;
+use super::history::{HistoryReader, with_node_options};
 use super::probe::{NoAnswer, ask, ask_until};
+use super::processes::Processes;
 use super::template::fill;
 use crate::behaviour::{Inbox, Setup};
 use crate::history::SERVICE_FAILED;
+
+/// The kind of the event that says how a program has ended its shutdown, if that looks like an error.
+pub const UNCLEAN_STOP: &str = "unclean stop of a program";
 
 /// How long the probe of `ready` or of a state may take. A program that is cut off often never answers.
 const PROBE_WITHIN: Duration = Duration::from_secs(2);
@@ -34,121 +38,188 @@ const LOOK_FOR_END_EVERY: Duration = Duration::from_millis(10);
 /// How long the output is read after the exit. The failure is recorded only then, and a crash of the node must not come first.
 const LAST_LINES_WITHIN: Duration = Duration::from_millis(2);
 const OF_A_CRASH: [i32; 5] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
+/// Shells and the JVM report an end by a signal as this plus its number.
+const SIGNALLED: i32 = 128;
 
-/// The programs of one start of a node.
-#[derive(Default)]
-pub(crate) struct NodePrograms(Mutex<Vec<Arc<Started>>>);
+/// How the probes `ready` of a run are asked.
+#[derive(Clone, Copy)]
+pub(crate) struct Probing {
+    /// Whether a condition reads `ready`, so that they go on after the start.
+    pub(crate) follows_ready: bool,
+    pub(crate) time_factor: u32,
+}
 
-struct Started {
+/// One start of a program.
+pub(super) struct Started {
     program: Arc<Program>,
+    probing: Probing,
     setup: Setup,
-    history: Option<HistoryReader>,
+    pub(super) group: rustix::process::Pid,
+    pub(super) history: Option<HistoryReader>,
     last_lines: LastLines,
-    /// How it has failed.
-    failure: watch::Sender<Option<String>>,
+    is_paused: AtomicBool,
+    /// When its probe `ready` last succeeded; `None` if the probe has failed since.
+    ready_at: Mutex<Option<Instant>>,
+    end: watch::Sender<Option<End>>,
 }
 
-/// How a program has ended without failing.
-enum End {
-    /// It was told to.
-    Stopped,
-    /// It is a client, and has done its work.
-    Finished,
+/// How a program has ended.
+#[derive(Clone)]
+pub(super) enum End {
+    /// It was told to stop, or it is a client that has done its work.
+    Orderly,
+    /// An exit signal has ended the process that stands for it.
+    Killed,
+    /// It has failed in this way.
+    Failed(String),
 }
 
-impl NodePrograms {
-    /// Sets a program up if its node has not run before, and starts it.
-    ///
-    /// # Errors
-    /// Why it does not run.
-    pub(crate) async fn start(
-        &self,
-        program: Arc<Program>,
-        runtime: &Runtime,
-        setup: Setup,
-    ) -> Result<Pid, String> {
-        if setup.starts_before == 0 {
-            set_up(&program, &setup).await?;
+/// Belongs to the process that stands for a program, and kills the program if that process ends first.
+struct Running {
+    started: Arc<Started>,
+    child: Child,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let Started { program, setup, group, end, .. } = &*self.started;
+        if end.borrow().is_some() {
+            return;
         }
-
-        let history = program.prints_history.then(|| HistoryReader::new(setup.clone())).transpose();
-        let (history, stdout) =
-            history.map_err(|error| format!("its output gets no socket: {error}"))?.unzip();
-        let child = Child::start(&program.command, stdout.map_or_else(Stdio::piped, Stdio::from), &setup)?;
-        let stopping = setup.stopping();
-
-        let failure = watch::Sender::new(None);
-        let started =
-            Arc::new(Started { program, setup, history, last_lines: LastLines::default(), failure });
-        self.0.lock().push(started.clone());
-        let process = runtime.spawn(|context| {
-            let inbox = Inbox::new(context, &started.setup);
-            async move {
-                started.run(child, stopping).await;
-                drop(inbox);
-            }
-        });
-        Ok(process.pid())
-    }
-
-    /// Waits until each program is ready.
-    ///
-    /// # Errors
-    /// One has ended, or is late.
-    pub(crate) async fn ready(&self, time_factor: u32) -> Result<(), String> {
-        let all = self.0.lock().clone();
-        for started in all {
-            started.ready(time_factor).await?;
-        }
-        Ok(())
-    }
-
-    /// Records what the clients have printed so far.
-    pub(crate) fn drain(&self) {
-        self.0.lock().iter().flat_map(|started| &started.history).for_each(HistoryReader::drain);
+        // They are stopped first, so that none forks, or reacts to the end of another.
+        Processes::stop(|| Processes::of_group(*group)).signal(Signal::KILL);
+        program.states.iter().for_each(|(state, _)| setup.report_state(state, false));
+        end.send_replace(Some(End::Killed));
     }
 }
 
 impl Started {
-    async fn run(&self, mut child: Child, stopping: impl Future<Output = ()>) {
+    /// Sets a program up if its node has not run before, and starts it. Also returns the process that stands for it.
+    ///
+    /// # Errors
+    /// Why it does not run.
+    pub(super) async fn start(
+        program: Arc<Program>,
+        probing: Probing,
+        runtime: &Runtime,
+        setup: Setup,
+    ) -> Result<(Pid, Arc<Self>), String> {
+        if setup.starts_before == 0 {
+            set_up(&program, &setup).await?;
+        }
+
+        let (child, history) = if program.prints_history {
+            let failed = |error| format!("its output gets no socket: {error}");
+            let (history, stdout) = HistoryReader::new(setup.clone()).map_err(failed)?;
+            let command = with_node_options(&program.command, &setup).map_err(failed)?;
+            (Child::start(&command, stdout.into(), &setup)?, Some(history))
+        } else {
+            (Child::start(&program.command, Stdio::piped(), &setup)?, None)
+        };
+        let stopping = setup.stopping();
+
+        let started = Arc::new(Self {
+            program,
+            probing,
+            setup,
+            group: child.group,
+            history,
+            last_lines: LastLines::default(),
+            is_paused: AtomicBool::new(false),
+            ready_at: Mutex::default(),
+            end: watch::Sender::new(None),
+        });
+        let mut running = Running { started: started.clone(), child };
+        let process = runtime.spawn(|context| {
+            let inbox = Inbox::new(context, &running.started.setup);
+            async move {
+                running.started.run(&mut running.child, stopping).await;
+                drop((running, inbox));
+            }
+        });
+        Ok((process.pid(), started))
+    }
+
+    pub(super) fn pause(&self, paused: bool) {
+        let was_paused = self.is_paused.swap(paused, Relaxed);
+        if paused {
+            Processes::stop(|| Processes::of_group(self.group));
+        } else if was_paused {
+            Processes::of_group(self.group).signal(Signal::CONT);
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused.load(Relaxed)
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        match *self.end.borrow() {
+            None => !self.is_paused() && (self.program.ready.is_none() || self.ready_at.lock().is_some()),
+            // A node does not need its clients.
+            Some(End::Orderly) => self.program.prints_history,
+            Some(End::Killed | End::Failed(_)) => false,
+        }
+    }
+
+    pub(super) async fn ended(&self) -> End {
+        let end = self.end.subscribe().wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
+        end.expect("`self` keeps the sender alive")
+    }
+
+    async fn run(&self, child: &mut Child, stopping: impl Future<Output = ()>) {
         let log = |line: &str| self.last_lines.log(line, &self.setup);
         let mut output = pin!(child.output(log, log).then(|()| pending::<()>()));
-        let mut stopping = pin!(stopping);
         let end = tokio::select! {
-            end = self.until_end(&mut child, &mut stopping) => end,
+            end = self.until_end(child, stopping) => end,
             () = &mut output => unreachable!("it is pending"),
             why = self.observe() => Err(why),
         };
         let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
 
-        match end {
-            Ok(End::Stopped) => {}
-            // A step `stop` would otherwise say that its shutdown was not tested.
-            Ok(End::Finished) => stopping.await,
+        let end = match end {
+            Ok(None) => End::Orderly,
+            Ok(Some(status)) => {
+                let unclean = format!("`{}` has ended its shutdown with {status}", self.setup.label);
+                let remedy = "list the right statuses in `stop_status`, and any other fails the run";
+                self.setup.record(UNCLEAN_STOP, &self.last_lines.below(format!("{unclean}; {remedy}")));
+                End::Orderly
+            }
             Err(why) => {
                 let failure = self.last_lines.below(why);
                 self.setup.record(SERVICE_FAILED, &failure);
-                self.failure.send_replace(Some(failure));
+                End::Failed(failure)
             }
+        };
+        self.end.send_replace(Some(end));
+    }
+
+    /// Returns the status of its shutdown, if that looks like an error and the file does not decide.
+    ///
+    /// # Errors
+    /// How the program has failed.
+    async fn until_end(
+        &self,
+        child: &mut Child,
+        stopping: impl Future<Output = ()>,
+    ) -> Result<Option<ExitStatus>, String> {
+        tokio::select! {
+            biased;
+            end = self.end_by_itself(child) => end.map(|()| None),
+            () = stopping => self.stop(child).await,
+            () = self.clients_rest() => self.stop(child).await,
         }
     }
 
-    /// # Errors
-    /// How the program has failed.
-    async fn until_end(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<End, String> {
-        let status = tokio::select! {
-            biased;
-            status = child.exit() => status?,
-            () = stopping => return self.stop(child).await,
-            () = self.clients_rest() => return self.stop(child).await,
-        };
-
+    async fn end_by_itself(&self, child: &mut Child) -> Result<(), String> {
+        let status = child.exit().await?;
         let name = &child.name;
         match &self.history {
             _ if !status.success() => Err(format!("`{name}` has ended with {status}")),
             Some(history) => {
+                group_has_ended(child).await;
                 history.finish();
-                Ok(End::Finished)
+                Ok(())
             }
             None => Err(format!(
                 "`{name}` has ended by itself; if it goes into the background, keep it from doing so"
@@ -156,30 +227,40 @@ impl Started {
         }
     }
 
-    async fn stop(&self, child: &mut Child) -> Result<End, String> {
-        child.signal(match self.program.stop_signal {
+    async fn stop(&self, child: &mut Child) -> Result<Option<ExitStatus>, String> {
+        let signal = match self.program.stop_signal {
             StopSignal::Terminate => Signal::TERM,
             StopSignal::Interrupt => Signal::INT,
             StopSignal::Quit => Signal::QUIT,
-        });
-        // Programs report a clean shutdown with all sorts of codes, or end by the signal itself.
+        };
+        child.signal(signal);
+        self.pause(false);
+
         let status = child.exit().await?;
+        let name = &child.name;
         if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
-            return Err(format!("`{}` has crashed in its shutdown, with {status}", child.name));
+            return Err(format!("`{name}` has crashed in its shutdown, with {status}"));
+        }
+        let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or_default());
+        let listed = &self.program.stop_status;
+        let is_listed = listed.iter().any(|listed| i32::from(*listed) == code);
+        if !listed.is_empty() && !is_listed {
+            return Err(format!(
+                "`{name}` has ended its shutdown with {status}, and `stop_status` lacks {code}"
+            ));
         }
 
-        // A script that has started the service ends before it.
-        while child.has_processes() {
-            sleep(LOOK_FOR_END_EVERY).await;
-        }
-        Ok(End::Stopped)
+        group_has_ended(child).await;
+        // Programs report a clean shutdown with all sorts of codes, so another code is no failure by itself.
+        let is_clean = is_listed || code == 0 || code == SIGNALLED + signal.as_raw();
+        Ok((!is_clean).then_some(status))
     }
 
-    /// Follows the program's history and states. Returns only if a probe cannot be asked at all, with the reason.
+    /// Follows the program's history, states and readiness. Returns only if a probe cannot be asked at all, with the reason.
     async fn observe(&self) -> String {
         let states = self.program.states.iter().map(async |(state, probe)| {
             loop {
-                let answer = timeout(PROBE_WITHIN, ask(probe, &self.setup)).await;
+                let answer = timeout(PROBE_WITHIN, ask(probe, None, &self.setup)).await;
                 if let Ok(Err(NoAnswer::Broken(why))) = answer {
                     return Err::<(), _>(format!("the state `{state}` cannot be probed: {why}"));
                 }
@@ -188,9 +269,27 @@ impl Started {
             }
         });
         let history = join_all(self.history.iter().map(HistoryReader::follow)).map(Ok);
-        match try_join(try_join_all(states), history).await {
+        match try_join3(try_join_all(states), history, self.follow_ready().map(Ok)).await {
             Ok(_) => pending().await,
             Err(why) => why,
+        }
+    }
+
+    async fn follow_ready(&self) {
+        let Some((probe, _)) = self.program.ready.as_ref().filter(|_| self.probing.follows_ready) else {
+            return;
+        };
+        loop {
+            let asked_at = Instant::now();
+            let answer =
+                timeout(PROBE_WITHIN * self.probing.time_factor, ask(probe, None, &self.setup)).await;
+            if matches!(answer, Ok(Ok(_))) {
+                *self.ready_at.lock() = Some(Instant::now());
+            } else {
+                // The start asks too, and may have had a later answer.
+                self.ready_at.lock().take_if(|at| *at < asked_at);
+            }
+            sleep(LOOK_EVERY).await;
         }
     }
 
@@ -204,18 +303,44 @@ impl Started {
         }
     }
 
-    async fn ready(&self, time_factor: u32) -> Result<(), String> {
-        let Some((probe, within)) = &self.program.ready else { return Ok(()) };
-        let (patience, within) = (PROBE_WITHIN * time_factor, within.saturating_mul(time_factor));
-        let mut failure = self.failure.subscribe();
-        let failed = async { failure.wait_for(Option::is_some).await.ok().and_then(|it| it.clone()) };
+    /// Waits until it is ready, unless a step has paused or killed it.
+    ///
+    /// # Errors
+    /// It has failed, or is late.
+    pub(super) async fn ready(&self) -> Result<(), String> {
+        let Some((probe, within)) = self.program.ready.as_ref().filter(|_| !self.is_paused()) else {
+            return Ok(());
+        };
+        let patience = PROBE_WITHIN * self.probing.time_factor;
+        let within = within.saturating_mul(self.probing.time_factor);
+        let is_gone = async {
+            match self.ended().await {
+                End::Failed(failure) => Err(failure),
+                End::Killed => Ok(()),
+                // The probe of a client may wait for the client's result.
+                End::Orderly => pending().await,
+            }
+        };
 
-        tokio::select! {
-            Some(failure) = failed => Err(failure),
-            answer = ask_until(probe, patience, within, &self.setup) => answer.map(drop).map_err(|why| {
-                self.last_lines.below(format!("`{}` is not ready, and is given up {why}\nthe end of its output:", self.setup.label))
-            }),
+        let answer = tokio::select! {
+            end = is_gone => return end,
+            answer = ask_until(probe, None, patience, within, &self.setup) => answer,
+        };
+        if let Err(why) = answer {
+            let label = &self.setup.label;
+            return Err(self
+                .last_lines
+                .below(format!("`{label}` is not ready, and is given up {why}\nthe end of its output:")));
         }
+        *self.ready_at.lock() = Some(Instant::now());
+        Ok(())
+    }
+}
+
+/// A script may end before the processes that it has started.
+async fn group_has_ended(child: &Child) {
+    while child.has_processes() {
+        sleep(LOOK_FOR_END_EVERY).await;
     }
 }
 

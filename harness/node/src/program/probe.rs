@@ -1,14 +1,17 @@
-//! Asks a program from its own node: whether it is ready, whether it is in a state, or for the step `run`.
+//! Asks a program from its own node: whether it is ready, whether it is in a state, or for `run`.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use regatta_scenario::model::{CommandLine, Probe, ProbeKind, RunCommand};
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::child::{Child, LastLines};
+use super::files::{CommandFiles, CommandOf, Transcript};
 use super::template::fill;
 use crate::behaviour::Setup;
 use crate::http::Request;
@@ -19,8 +22,8 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// Why a probe has not succeeded.
-#[derive(Debug, Error)]
-pub(super) enum NoAnswer {
+#[derive(Debug, Clone, Error, Serialize, Deserialize)]
+pub enum NoAnswer {
     /// That may change.
     #[error("{0}")]
     Failed(String),
@@ -29,11 +32,21 @@ pub(super) enum NoAnswer {
     Broken(String),
 }
 
-/// Returns the answer.
+impl NoAnswer {
+    /// The same kind of failure with another text.
+    fn reworded(self, change: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::Failed(why) => Self::Failed(change(why)),
+            Self::Broken(why) => Self::Broken(change(why)),
+        }
+    }
+}
+
+/// Returns the answer. All that a command prints goes to the file `transcript`.
 ///
 /// # Errors
 /// Why the probe has failed.
-pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, NoAnswer> {
+pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup) -> Result<String, NoAnswer> {
     let answer = match &probe.kind {
         ProbeKind::Port(port) => {
             let address = setup.host().port(*port);
@@ -52,7 +65,7 @@ pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, NoAnswer
             }
             response.text().await.map_err(|error| failed(&error))?
         }
-        ProbeKind::Command(line) => output(line, setup).await?,
+        ProbeKind::Command(line) => output(line, transcript, setup).await?,
     };
 
     let wanted =
@@ -72,16 +85,17 @@ pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, NoAnswer
 /// Why it had not succeeded after `within`.
 pub(super) async fn ask_until(
     probe: &Probe,
+    transcript: Option<&Path>,
     patience: Duration,
     within: Duration,
     setup: &Setup,
-) -> Result<String, String> {
+) -> Result<String, NoAnswer> {
     let mut failure = "no answer".to_owned();
     let succeeds = async {
         loop {
-            match timeout(patience, ask(probe, setup)).await {
+            match timeout(patience, ask(probe, transcript, setup)).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(NoAnswer::Broken(why))) => return Err(format!("at once: {why}")),
+                Ok(Err(NoAnswer::Broken(why))) => return Err(NoAnswer::Broken(format!("at once: {why}"))),
                 Ok(Err(NoAnswer::Failed(why))) => failure = why,
                 Err(_) => failure = format!("no answer in {} s", patience.as_secs_f64()),
             }
@@ -89,39 +103,52 @@ pub(super) async fn ask_until(
         }
     };
     let answer = timeout(within, succeeds).await;
-    answer.map_err(|_| format!("after {} s: {failure}", within.as_secs_f64()))?
+    answer.map_err(|_| NoAnswer::Failed(format!("after {} s: {failure}", within.as_secs_f64())))?
 }
 
-/// Does the step `run` on this node, and returns the output without the white space around it.
+/// Runs the command of a step or an expectation on this node, and returns the output without the white space around it.
 ///
 /// # Errors
-/// Why the step has failed.
-pub(crate) async fn run_step(run: &RunCommand, within: Duration, setup: &Setup) -> Result<String, String> {
+/// Why the command has not succeeded.
+pub(crate) async fn run_command(
+    run: &RunCommand,
+    of: CommandOf,
+    within: Duration,
+    setup: &Setup,
+) -> Result<String, NoAnswer> {
+    let transcript = CommandFiles::open(&setup.shared).map_err(without_file)?.transcript(of, &setup.node);
     let answer = if run.retry {
-        ask_until(&run.probe, within, within, setup).await.map_err(|why| format!("it is given up {why}"))?
+        let answer = ask_until(&run.probe, Some(&transcript), within, within, setup).await;
+        answer.map_err(|why| why.reworded(|why| format!("it is given up {why}")))?
     } else {
-        let late = |_| {
-            format!("the command was killed after {} s, and may have had an effect", within.as_secs_f64())
-        };
-        timeout(within, ask(&run.probe, setup)).await.map_err(late)?.map_err(|why| why.to_string())?
+        let late =
+            format!("the command was killed after {} s, and may have had an effect", within.as_secs_f64());
+        timeout(within, ask(&run.probe, Some(&transcript), setup))
+            .await
+            .map_err(|_| NoAnswer::Failed(late))??
     };
     let last = LastLines::default();
     answer.lines().for_each(|line| last.log(line, setup));
     Ok(answer.trim().to_owned())
 }
 
-async fn output(line: &CommandLine, setup: &Setup) -> Result<String, NoAnswer> {
+async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<String, NoAnswer> {
+    let transcript = transcript.map(Transcript::begin).transpose().map_err(without_file)?;
     let child = Child::start(line, Stdio::piped(), setup).map_err(NoAnswer::Broken)?;
     let name = child.name.clone();
     let (mut answer, last) = (String::new(), LastLines::default());
-    let on_stdout = |line: &str| {
+    let keep = |line: &str| {
         last.push(line);
+        transcript.iter().for_each(|transcript| transcript.push(line));
+    };
+    let on_stdout = |line: &str| {
+        keep(line);
         if answer.len() <= ANSWER_BYTES_MAX {
             answer.push_str(line);
         }
     };
 
-    let status = child.finish(on_stdout, |line| last.push(line)).await.map_err(NoAnswer::Broken)?;
+    let status = child.finish(on_stdout, keep).await.map_err(NoAnswer::Broken)?;
     if !status.success() {
         Err(NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}"))))
     } else if answer.len() > ANSWER_BYTES_MAX {
@@ -131,4 +158,8 @@ async fn output(line: &CommandLine, setup: &Setup) -> Result<String, NoAnswer> {
     } else {
         Ok(answer)
     }
+}
+
+fn without_file(error: std::io::Error) -> NoAnswer {
+    NoAnswer::Broken(format!("the command gets no file for its output: {error}"))
 }

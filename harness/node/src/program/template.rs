@@ -6,6 +6,7 @@ use regatta_scenario::model::{NodeFact, Piece, Template};
 use regatta_scenario::random::Random;
 use regatta_text::files;
 
+use super::files::CommandFiles;
 use crate::behaviour::Setup;
 
 /// The seeds of programs are below this, so that they fit into an integer of any language.
@@ -30,6 +31,10 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
                     .map_err(|error| format!("the current folder is gone: {error}"))?;
                 let project = files::project();
                 text.push(if project.as_os_str().is_empty() { here } else { project });
+            }
+            Piece::History => {
+                let files = CommandFiles::open(&setup.shared);
+                text.push(files.map_err(|error| format!("the history has no folder: {error}"))?.history());
             }
             Piece::Seed => {
                 let purpose = format!("program {} {}", setup.label, setup.starts_before);

@@ -25,6 +25,10 @@ pub enum NodeCommand {
     Ready,
     /// Run the command of the step with this index. Replies its output.
     Run { step: usize, within: Duration },
+    /// Run the command of the expectation with this index. Replies a `Result<(), NoAnswer>`.
+    RunExpected { expectation: usize, within: Duration },
+    /// Like [`Rest`](Self::Rest), and wait until the programs that are clients have ended.
+    EndClients,
     /// Dial an address.
     Dial { addr: SocketAddr },
     /// Look up a name. Replies an `Option<Pid>`.

@@ -44,3 +44,5 @@ pub use udp::CAPTURE_BYTES;
 pub(crate) use view::ProcessView;
 pub use view::{LongCall, NodeView};
 pub use view_parts::{ViewParts, conditions};
+
+pub use crate::program::{CommandFiles, CommandOf, NoAnswer, UNCLEAN_STOP};

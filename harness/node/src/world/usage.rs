@@ -1,9 +1,11 @@
 //! The processor time and the memory of a node's processes, from `/proc` (proc(5)). Other systems than Linux tell nothing.
 
+#[cfg(target_os = "linux")]
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::program::memory_kib;
 use crate::world::backend::Usage;
 
 /// What a child of this process has used; `None` once it is gone.
@@ -92,12 +94,6 @@ fn exact_time(pid: u32) -> Option<Duration> {
 #[cfg(not(target_os = "linux"))]
 const fn exact_time(_: u32) -> Option<Duration> {
     None
-}
-
-/// Each page that it shares counts in part.
-fn memory_kib(process: &Path) -> Option<u64> {
-    let sizes = fs::read_to_string(process.join("smaps_rollup")).ok()?;
-    sizes.lines().find_map(|line| line.strip_prefix("Pss:"))?.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::view_parts::ViewParts;
 use crate::behaviour::HARNESS_LABEL;
+use crate::program::NodePrograms;
 
 /// Processes that are read at a time.
 const PAGE: usize = 1_000;
@@ -45,7 +46,7 @@ pub struct NodeView {
 /// The part of a view that has to be read each time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Counted {
-    /// Whether it is [ready](ClusterNode::ready).
+    /// Whether it is [ready](ClusterNode::ready), and so are its programs.
     #[serde(default)]
     pub(crate) is_ready: bool,
     /// Nodes that it found to be down so far.
@@ -64,7 +65,7 @@ pub struct Counted {
     pub(crate) groups: Vec<(String, Vec<Pid>)>,
     /// The scenario's processes, in the order of their start.
     pub(crate) processes: Vec<ProcessView>,
-    /// Resident memory of the node's OS process.
+    /// Resident memory of the node's OS process, and of its programs.
     pub(crate) memory_kib: u64,
     /// The calls that its processes have waited for long.
     pub calls: Vec<LongCall>,
@@ -174,10 +175,10 @@ impl NodeView {
 }
 
 impl Counted {
-    pub(crate) fn of(node: &ClusterNode, parts: ViewParts) -> Self {
+    pub(crate) fn of(node: &ClusterNode, programs: &NodePrograms, parts: ViewParts) -> Self {
         let (runtime, stats) = (node.runtime().stats(), node.stats());
         Self {
-            is_ready: parts.readiness && node.readiness().is_ready(),
+            is_ready: parts.readiness && programs.is_node_ready(node.readiness().is_ready()),
             nodes_down: stats.nodes_down,
             connections_down: stats.connections_down,
             handshakes_refused: stats.handshakes_refused,
@@ -190,7 +191,11 @@ impl Counted {
             refused_typed: runtime.refused_typed,
             groups: if parts.groups { groups(node) } else { Vec::new() },
             processes: if parts.processes { processes(node) } else { Vec::new() },
-            memory_kib: if parts.memory { resident_kib() / MEMORY_STEP_KIB * MEMORY_STEP_KIB } else { 0 },
+            memory_kib: if parts.memory {
+                (resident_kib() + programs.memory_kib()) / MEMORY_STEP_KIB * MEMORY_STEP_KIB
+            } else {
+                0
+            },
             calls: Vec::new(),
             states: BTreeSet::new(),
             has_received_signals: stats.signals_received > 0,

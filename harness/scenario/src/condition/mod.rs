@@ -23,6 +23,7 @@
 // | `check` | finds the flaws of an expression |
 // | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
 // | `coverage`, `vacuity` | which parts have had a value in a run, and which have tested nothing |
+// | `reads` | which variables and fields a condition names |
 // | `intervals` | whether the interval of a search decides the result |
 // | `explain` | shows the value of each part |
 
@@ -41,6 +42,7 @@ mod observation;
 mod operators;
 mod parse;
 mod pattern;
+mod reads;
 mod shape;
 mod vacuity;
 pub mod value;

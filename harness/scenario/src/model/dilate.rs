@@ -29,7 +29,9 @@ impl Scenario {
             }
         }
         for expectation in &mut dilated.expectations {
-            if let Rule::Eventually { within: Some(within), .. } = &mut expectation.rule {
+            if let Rule::Eventually { within: Some(within), .. } | Rule::Command { within, .. } =
+                &mut expectation.rule
+            {
                 *within = within.saturating_mul(factor);
             }
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use regatta_types::words;
 
 use super::fault::FaultFamily;
+use super::program::RunCommand;
 use crate::condition::Condition;
 
 /// The keys whose values are conditions.
@@ -59,16 +60,23 @@ pub enum Rule {
     },
     /// A checker accepts the recorded history.
     History(String),
+    /// A command succeeds after the calm phase.
+    Command {
+        /// The command, and its nodes.
+        run: RunCommand,
+        /// The time that it has on each node.
+        within: Duration,
+    },
 }
 
 impl Rule {
-    /// The condition; none if a checker judges.
+    /// The condition; none if a checker or a command judges.
     #[must_use]
     pub const fn condition(&self) -> Option<&Condition> {
         match self {
             Self::Always(condition) | Self::Never(condition) | Self::Sometimes(condition) => Some(condition),
             Self::Eventually { condition, .. } | Self::Finally { condition, .. } => Some(condition),
-            Self::History(_) => None,
+            Self::History(_) | Self::Command { .. } => None,
         }
     }
 }

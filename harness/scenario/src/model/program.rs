@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use regatta_types::words;
 
-use super::fault::Target;
+use super::{Action, Rule, Scenario, Target};
 
 /// The `behaviour` of a process that is a program.
 pub const PROGRAM_BEHAVIOUR: &str = "command";
@@ -31,6 +31,8 @@ pub struct Program {
     pub states: Vec<(String, Probe)>,
     /// What the step `stop` sends to it.
     pub stop_signal: StopSignal,
+    /// The statuses with which it may end after that signal; empty if the file does not say.
+    pub stop_status: Vec<u8>,
     /// Whether it is a client that prints its operations in Jepsen's format.
     pub prints_history: bool,
 }
@@ -46,6 +48,32 @@ impl Program {
     }
 }
 
+impl Scenario {
+    /// Every command that a node may run: programs, their set-ups and probes, steps and expectations.
+    pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
+        let of_programs = self.programs().flat_map(|(_, program)| {
+            let states = program.states.iter().map(|(_, probe)| probe);
+            let probes = program.ready.iter().map(|(probe, _)| probe).chain(states);
+            std::iter::once(&program.command).chain(&program.setup).chain(probes.filter_map(Probe::command))
+        });
+        let of_steps = self.steps.iter().filter_map(|step| match &step.action {
+            Action::Run(run) => run.probe.command(),
+            _ => None,
+        });
+        let expected = self.expectations.iter().filter_map(|expectation| match &expectation.rule {
+            Rule::Command { run, .. } => run.probe.command(),
+            _ => None,
+        });
+        of_programs.chain(of_steps).chain(expected)
+    }
+
+    /// The arguments and variables of all [commands](Self::commands), and the files of all programs.
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
+        let files = self.programs().flat_map(|(_, program)| &program.files).map(|(_, text)| text);
+        self.commands().flat_map(CommandLine::templates).chain(files)
+    }
+}
+
 /// A command. No shell reads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommandLine {
@@ -55,6 +83,12 @@ pub struct CommandLine {
     pub env: Arc<[(String, Template)]>,
 }
 
+impl CommandLine {
+    fn templates(&self) -> impl Iterator<Item = &Template> {
+        self.arguments.iter().chain(self.env.iter().map(|(_, value)| value))
+    }
+}
+
 /// A question to a program, asked from its own node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
@@ -62,6 +96,15 @@ pub struct Probe {
     pub kind: ProbeKind,
     /// A text that the answer must have.
     pub contains: Option<Template>,
+}
+
+impl Probe {
+    const fn command(&self) -> Option<&CommandLine> {
+        match &self.kind {
+            ProbeKind::Command(command) => Some(command),
+            _ => None,
+        }
+    }
 }
 
 /// How a program is asked.
@@ -80,7 +123,7 @@ pub enum ProbeKind {
     Command(CommandLine),
 }
 
-/// The step `run`.
+/// The step or the expectation `run`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RunCommand {
     /// The nodes that run it, one after the other.
@@ -89,6 +132,18 @@ pub struct RunCommand {
     pub probe: Probe,
     /// Whether it runs again until it succeeds.
     pub retry: bool,
+}
+
+impl RunCommand {
+    /// Whether it is given the file with the history.
+    #[must_use]
+    pub fn reads_history(&self) -> bool {
+        self.probe
+            .command()
+            .into_iter()
+            .flat_map(CommandLine::templates)
+            .any(|text| text.0.contains(&Piece::History))
+    }
 }
 
 /// A text with placeholders.
@@ -113,6 +168,8 @@ pub enum Piece {
     Node(Option<String>, NodeFact),
     /// The folder of the project.
     Project,
+    /// The file with the operations that all programs have printed. Only an expectation has it.
+    History,
     /// A number that follows from the run's seed, and differs for each process and each start.
     Seed,
     /// This environment variable of the harness.

@@ -10,7 +10,7 @@ use regatta_types::{FileSystem, Words, words};
 
 use super::{
     Action, Build, Cell, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis, NetworkShape, Node,
-    Process, Program, Snapshot, Step, Trust,
+    Process, Program, Snapshot, Step, Template, Trust,
 };
 use crate::diagnostic::suggestion;
 use crate::name_text;
@@ -70,6 +70,8 @@ pub struct Scenario {
     pub disk_faults: Vec<DiskFault>,
     /// What a power cut must leave of real files.
     pub file_system: FileSystem,
+    /// What the nodes in `namespace` see of the machine's `/tmp` and `/run`, beside what the run needs or names elsewhere.
+    pub shared_paths: Vec<Template>,
     /// The entries of `[trust]`; `member` is always there.
     pub trust: BTreeMap<String, Trust>,
     /// Every node, `count` written out, in the order in which they start.
@@ -262,7 +264,8 @@ impl Scenario {
     }
 
     /// The behaviour and the arguments of every process that starts with its node, or that a step spawns.
-    pub(crate) fn started(&self) -> impl Iterator<Item = (&str, Option<&serde_json::Value>)> {
+    #[doc(hidden)]
+    pub fn started(&self) -> impl Iterator<Item = (&str, Option<&serde_json::Value>)> {
         let listed = self.processes.iter().map(|process| (process.behaviour.as_str(), process.args.as_ref()));
         let spawned = self.steps.iter().filter_map(|step| match &step.action {
             Action::Spawn(spawn) => Some((spawn.factory.as_str(), spawn.args.as_ref())),

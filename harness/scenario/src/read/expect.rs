@@ -2,6 +2,7 @@
 
 use super::choice::Choice;
 use super::fields::Fields;
+use super::program::expected_command;
 use super::schema;
 use crate::model::{Expectation, JEPSEN, Rule, Snapshot};
 
@@ -38,6 +39,7 @@ const RULES: &[Choice<Rule>] = &[
         let checker = f.value(key, "order", &schema::text, |given| given.known("checker", known));
         Rule::History(checker.required())
     }),
+    Choice::keys("run", "A command that succeeds after the calm phase.", expected_command),
 ];
 
 /// Reads an `[[expect]]` table.
@@ -49,6 +51,7 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
         }
         Rule::Finally { .. } => Some("`finally` is judged once, `after` its point"),
         Rule::History(_) => Some("a checker reads the history of the whole run"),
+        Rule::Command { .. } => Some("a command runs once, after the calm phase"),
         _ => None,
     };
     if let Some(why) = moment {

@@ -14,7 +14,7 @@ use super::fault::{nemesis, network};
 use super::fields::Fields;
 use super::load::{gate, load};
 use super::step::step;
-use super::{points, totals, verdicts};
+use super::{points, program, program_reach, totals, verdicts};
 use crate::model::{Cell, DISK_LATENCY_DEFAULT, Scenario, TIMEOUT_DEFAULT, World};
 use crate::name_text;
 
@@ -43,7 +43,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     let values = json!({ "type": "array", "minItems": 1, "items": value });
     f.ask("matrix", "", &|| json!({ "type": "object", "additionalProperties": values }));
     f.describe_key("matrix", "One run for each combination of values.");
-    let scenario = Scenario {
+    let mut scenario = Scenario {
         name: name_text(source.file.file_stem().unwrap_or_default()),
         file: source.file,
         source: source.text,
@@ -98,6 +98,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .about("The faults of a disk that `explore` may add.")
             .or_default(),
         file_system: f.word("file_system").about("What a power cut must leave of real files.").or_default(),
+        shared_paths: program::shared_paths(f),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
         network: f.table("network", network).about("What the network does to packets.").or_default(),
@@ -128,6 +129,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     f.finish();
     if f.is_right() {
         check(f, &scenario);
+        program::allow_for_readiness(f, &mut scenario);
     }
     Scenario { needs: f.context.needs.take(), ..scenario }
 }
@@ -149,6 +151,8 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
 
     points::check(f, scenario);
+    program::check_history_is_printed(f, scenario);
+    program_reach::check(f, scenario);
     totals::check(f, scenario);
     verdicts::check(f, scenario);
     verdicts::check_upgrades(f, scenario);

@@ -15,7 +15,7 @@
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names`, `template` | plain values, alternatives, references to declared names, placeholders |
 //! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `program`, `requests`, `step` | one kind of table each |
-//! | `points`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
+//! | `points`, `program_reach`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
 //! | `file` | the whole file |
 //! | `text`, `format` | from text to scenarios; the JSON schema |
 //! | `discover`, `portable` | which files a command line means; a fault as data for another process |
@@ -39,6 +39,7 @@ mod names;
 mod points;
 mod portable;
 mod program;
+mod program_reach;
 mod requests;
 mod schema;
 mod size;

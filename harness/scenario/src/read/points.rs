@@ -66,7 +66,8 @@ fn check_expectations(f: &Fields<'_>, scenario: &Scenario, points: &Points<'_>) 
         }
 
         let id = &expectation.id;
-        let has_window = !matches!(expectation.rule, Rule::Finally { .. } | Rule::History(_));
+        let has_window =
+            !matches!(expectation.rule, Rule::Finally { .. } | Rule::History(_) | Rule::Command { .. });
         if points.steps_before(id).is_none() {
             table.flaw("", format!("`{id}` is never judged: {IN_A_CIRCLE}"), USE_ANOTHER_POINT);
         } else if has_window && points.is_empty(expectation.since.as_deref(), expectation.until.as_deref()) {

@@ -1,20 +1,25 @@
-//! The keys of a `[[process]]` with a `command`, and the step `run`.
+//! The keys of a `[[process]]` with a `command`, and the step and the expectation `run`.
 
+use std::collections::BTreeMap;
 use std::path::{Component, Path};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
 use super::choice::Choice;
-use super::fields::{Fields, Found, Given};
+use super::fields::{Fields, Found, Given, describe};
 use super::schema;
 use super::template::{Scope, built_in, placeholders};
 use crate::model::{
-    CommandLine, JEPSEN, NodeList, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, RunCommand, Template,
+    Action, CommandLine, JEPSEN, NodeList, Piece, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, Rule,
+    RunCommand, Scenario, Target, Template,
 };
 use crate::tree::{Entry, Value};
 
 const COMMAND_EXAMPLE: &str = r#"["redis-server", "--port", "6379"]"#;
+/// The time of a command that is an expectation, unless the file says. An audit in Rust has as long.
+const EXPECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How a program can be asked. `None` stands for a command, which needs the placeholders and variables of its process.
 const PROBES: &[Choice<Option<ProbeKind>>] = &[
@@ -44,7 +49,7 @@ struct Commands<'a> {
 pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
     f.needs("key", "command");
     let lists = lists(f, &Scope { args, ..Scope::default() });
-    let commands = Commands::new(f, Scope { args, lists: lists.into_iter().collect() });
+    let commands = Commands::new(f, Scope { args, lists: lists.into_iter().collect(), has_history: false });
     let ready = f.table("ready", |f| {
         let within = f.time("within").about("How long a start waits for it.").or(READY_WITHIN_DEFAULT);
         (commands.probe(f), within)
@@ -63,6 +68,7 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
         ready: ready.about("What succeeds once the program is ready.").optional(),
         states: f.entries("states", "What succeeds while the node is in each state.", |f| commands.probe(f)),
         stop_signal: f.word("stop_signal").about("What the step `stop` sends to the program.").or_default(),
+        stop_status: stop_status(f),
         prints_history: history
             .about("The program is a client, and prints its operations.")
             .optional()
@@ -72,7 +78,85 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
 
 /// The table of the step `run`.
 pub(super) fn run(f: &Fields<'_>) -> RunCommand {
-    let commands = Commands::new(f, Scope::default());
+    run_in(f, Scope::default())
+}
+
+/// The rule `run` of an expectation.
+pub(super) fn expected_command(f: &Fields<'_>, key: &'static str) -> Rule {
+    let read = |f: &Fields<'_>| run_in(f, Scope { has_history: true, ..Scope::default() });
+    Rule::Command {
+        run: f.table(key, read).optional().unwrap_or_else(|| describe(read).0),
+        within: f.time("within").or(EXPECTED_WITHIN),
+    }
+}
+
+/// The key `shared_paths` of a file.
+pub(super) fn shared_paths(f: &Fields<'_>) -> Vec<Template> {
+    let paths = f.list("shared_paths", "/tmp/fixtures", &schema::text, |given| {
+        let text = &given.text()?.text;
+        let path = Scope::default().template(given)?;
+        if path.0.iter().any(|piece| matches!(piece, Piece::Node(..) | Piece::Seed)) {
+            given.report(
+                "a shared path is the same for all nodes",
+                "use only `{{project}}` and `{{env.NAME}}`",
+            );
+        } else if !text.starts_with('/') && !text.starts_with("{{") {
+            given.report("a shared path is absolute", "begin it with `/tmp`, `/run` or a placeholder");
+        }
+        Some(path)
+    });
+    paths.about("What the nodes in `namespace` see of the machine's `/tmp` and `/run`.").or_default()
+}
+
+/// Reports a command that would read an empty history.
+pub(super) fn check_history_is_printed(f: &Fields<'_>, scenario: &Scenario) {
+    if scenario.programs().any(|(_, program)| program.prints_history) {
+        return;
+    }
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        if matches!(&expectation.rule, Rule::Command { run, .. } if run.reads_history()) {
+            let help = "give the client's process `history = \"jepsen\"`";
+            f.nth("expect", index).flaw(
+                "run",
+                "`{{history}}` is always empty: no program prints a history",
+                help,
+            );
+        }
+    }
+}
+
+/// Adds the time that programs have to become ready to each step that starts them, unless the step has its own `within`.
+pub(super) fn allow_for_readiness(f: &Fields<'_>, scenario: &mut Scenario) {
+    let mut times: BTreeMap<String, Duration> = BTreeMap::new();
+    for (process, program) in scenario.programs() {
+        if let Some((_, within)) = &program.ready {
+            let time = times.entry(process.on.clone()).or_default();
+            *time = time.saturating_add(*within);
+        }
+    }
+    let of_nodes =
+        |nodes: &[String]| nodes.iter().filter_map(|node| times.get(node)).copied().collect::<Vec<_>>();
+    let of_target = |target: &Target| match target {
+        Target::Nodes(nodes) => of_nodes(nodes),
+        _ => target.group().map_or_else(|| times.values().copied().collect(), of_nodes),
+    };
+
+    for (index, step) in scenario.steps.iter_mut().enumerate() {
+        let waits = match &step.action {
+            Action::Start(nodes) => of_nodes(nodes),
+            Action::Restart(target) => of_target(target),
+            // Its limit is for each node's turn.
+            Action::Upgrade { nodes, .. } => Vec::from_iter(of_target(nodes).into_iter().max()),
+            _ => continue,
+        };
+        if !f.nth("step", index).has("within") {
+            step.within = waits.into_iter().fold(step.within, Duration::saturating_add);
+        }
+    }
+}
+
+fn run_in(f: &Fields<'_>, scope: Scope<'_>) -> RunCommand {
+    let commands = Commands::new(f, scope);
     let on = f.target("on").required();
     let kind = ProbeKind::Command(commands.command(f).required());
     let probe = Probe { kind, contains: commands.contains(f) };
@@ -136,6 +220,12 @@ impl<'a> Commands<'a> {
         let contains = f.value("contains", "leader", &plain_schema, |given| self.scope.template(given));
         contains.about("A text that the output or the body must have.").optional()
     }
+}
+
+fn stop_status(f: &Fields<'_>) -> Vec<u8> {
+    let codes = f.integers("stop_status", 0..=u8::MAX.into()).not_empty();
+    let codes = codes.about("The statuses with which the program may end when it is stopped.").or_default();
+    codes.into_iter().filter_map(|code| code.try_into().ok()).collect()
 }
 
 fn build(f: &Fields<'_>) -> Vec<String> {

@@ -39,6 +39,11 @@ fn only_a_name_in_double_braces_is_a_placeholder() {
 fn each_of_these_is_one_mistake() {
     for (keys, message) in [
         ("command = 'etcd --name x'", "`command` must be a list of arguments, not a string"),
+        ("command = ['x', '{{history}}']", "unknown placeholder `history`"),
+        (
+            "command = ['x']\n[[expect]]\nid = 'x'\nrun = { on = 'n1', command = ['x', '{{history}}'] }",
+            "`{{history}}` is always empty: no program prints a history",
+        ),
         ("command = []", "this command is empty"),
         ("command = ['x']\nbehaviour = 'echo'", "a process has a `behaviour` or a `command`, not both"),
         ("command = ['x', '{{ipp}}']", "unknown placeholder `ipp`"),
@@ -60,4 +65,46 @@ fn each_of_these_is_one_mistake() {
     ] {
         assert_eq!(read(keys).err(), Some(vec![message.to_owned()]), "{keys}");
     }
+}
+
+#[test]
+fn what_cannot_reach_a_program_is_refused_for_it_and_not_for_a_behaviour() {
+    for step in [
+        "send = { from = 'n', to = 'it' }",
+        "send = { from = 'n', to = 'svc/it' }",
+        "call = { from = 'n', to = 'it', expect = 'timeout' }",
+        "act = 'it'",
+        "spawn = { from = 'it', on = 'n', factory = 'echo' }",
+        "monitor = { from = 'it', to = 'it' }",
+        "exit = { from = 'it', process = 'it' }",
+        "exit = { process = 'it', reason = 'normal' }",
+        "barrier = true",
+        "load = 'l'\n[[load]]\nid = 'l'\nfrom = 'user'\nto = 'it'\nmodel = 'closed'\nin_flight = 1",
+        "await = 'received.it.gaps == 0'",
+        "await = 'nodes.all(n, n.links_down == 0)'",
+        "await = 'nodes[0].processes.all(p, p.mailbox == 0)'",
+        "await = 'nodes[0].nodes_down == 0'\n[[process]]\non = 'user'\nbehaviour = 'echo'",
+        "sleep = '1s'\n[[expect]]\nid = 'e'\nnever = 'nodes.exists(n, n[\"statuses\"].size() > 0)'",
+    ] {
+        let mistakes = |kind: &str| {
+            let text = format!(
+                "about = 'x'\nnode = [{{ name = 'n' }}, {{ name = 'user' }}]\n\
+                 [[process]]\non = 'n'\nlabel = 'it'\nglobal = 'svc/it'\n{kind}\n[[step]]\n{step}"
+            );
+            load_str("it.toml", &text, &Vocabulary::default()).err().map(|all| all.to_string())
+        };
+        assert_eq!(mistakes("behaviour = 'echo'"), None, "{step}");
+        assert!(mistakes("command = ['x']").is_some_and(|text| text.contains("cannot reach")), "{step}");
+    }
+}
+
+#[test]
+fn a_step_that_starts_programs_has_their_time_to_become_ready_unless_it_sets_its_own() {
+    let text = "about = 'x'\nnode = [{ name = 'n', count = 2, build = 'previous' }, { name = 'other' }]\n\
+        process = [{ on = 'n', command = ['x'], ready = { port = 1, within = '20s' } }]\n\
+        step = [{ restart.node = 'n' }, { restart.node = 'other' }, { restart.node = 'n', within = '3s' }, \
+        { kill.node = 'n1' }, { start.node = 'n1' }, { upgrade.node = 'all' }]";
+    let cells = load_str("it.toml", text, &Vocabulary::default()).expect("it is valid");
+    let seconds: Vec<u64> = cells[0].steps.iter().map(|step| step.within.as_secs()).collect();
+    assert_eq!(seconds, [50, 10, 3, 10, 30, 30]);
 }

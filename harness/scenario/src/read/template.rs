@@ -13,12 +13,15 @@ use crate::tree::Value;
 
 /// The placeholders that are about no node.
 const OF_THE_RUN: [(&str, Piece); 2] = [("project", Piece::Project), ("seed", Piece::Seed)];
+const HISTORY: &str = "history";
 
 /// The placeholders that one table adds.
 #[derive(Default)]
 pub(super) struct Scope<'a> {
     pub(super) args: Option<&'a Json>,
     pub(super) lists: BTreeMap<String, Arc<NodeList>>,
+    /// Whether the table is an expectation, which runs when the history is complete.
+    pub(super) has_history: bool,
 }
 
 impl Scope<'_> {
@@ -48,7 +51,8 @@ impl Scope<'_> {
     fn piece(&self, name: &str, given: Given<'_>) -> Option<Piece> {
         let Some((owner, part)) = name.rsplit_once('.') else {
             let list = || self.lists.get(name).cloned().map(Piece::List);
-            return built_in(name).or_else(list);
+            let history = (self.has_history && name == HISTORY).then_some(Piece::History);
+            return built_in(name).or_else(list).or(history);
         };
         match owner {
             "env" => Some(Piece::Variable(part.to_owned())),
@@ -64,6 +68,9 @@ impl Scope<'_> {
     }
 
     fn help(&self, name: &str, given: Given<'_>) -> String {
+        if name == HISTORY {
+            return "only the `run` of an [[expect]] can read the history".to_owned();
+        }
         let facts = NodeFact::ALL.iter().map(|fact| fact.name());
         let Some((owner, part)) = name.rsplit_once('.') else {
             let others =

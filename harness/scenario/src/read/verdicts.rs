@@ -91,7 +91,8 @@ fn check_history_is_read(f: &Fields<'_>, scenario: &Scenario) {
         Rule::History(name) => {
             [JEPSEN, "answers-again"].contains(&name.as_str()) || f.context.vocabulary.checkers.contains(name)
         }
-        _ => rule.condition().is_none(),
+        Rule::Command { run, .. } => run.reads_history(),
+        _ => false,
     };
     if scenario.tolerates(Tolerance::MissingEvidence)
         || scenario.expectations.iter().any(|it| may_read(&it.rule))

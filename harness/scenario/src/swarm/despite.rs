@@ -49,7 +49,7 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
     let is_step =
         |point: &Option<String>| point.iter().all(|id| matches!(scenario.point(id), Some(Point::Step(_))));
     let (can_count, counts) = match &expectation.rule {
-        Rule::History(_) => (true, true),
+        Rule::History(_) | Rule::Command { .. } => (true, true),
         Rule::Always(_) | Rule::Never(_) => {
             (is_step(&expectation.since) && is_step(&expectation.until), false)
         }
@@ -62,7 +62,7 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
     };
 
     let despite = expectation.despite.clone().or_else(|| counts.then(|| vec![FaultFamily::All]))?;
-    let is_assumed = expectation.despite.is_none() && !matches!(expectation.rule, Rule::History(_));
+    let is_assumed = expectation.despite.is_none() && expectation.rule.condition().is_some();
     can_count.then(|| Claim { id: expectation.id.clone(), despite, is_assumed })
 }
 

@@ -2,6 +2,7 @@
 
 mod attach;
 mod calm;
+mod commands;
 mod loads;
 mod prompt;
 mod rest;

@@ -194,6 +194,9 @@ impl ScenarioRunner {
         if let Some(within) = calm_left.filter(|_| scenario.settled_for.is_some() && !has_failed()) {
             self.stops.during(self.resume_calm(within)).await;
         }
+        if !has_failed() {
+            self.stops.during(self.run_expected_commands()).await;
+        }
     }
 
     /// Stops all nodes. What they leave is a finding if the run has `passed` so far.

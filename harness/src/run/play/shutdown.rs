@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use regatta_node::behaviour::{ShutdownState, StopSignal};
-use regatta_node::world::{Cause, NodeCommand, NodeHandle};
+use regatta_node::history::EventKind;
+use regatta_node::world::{Cause, NodeCommand, NodeHandle, UNCLEAN_STOP};
 use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -54,7 +55,9 @@ pub(super) async fn shut_down_services(
     }
 
     let told = awaited(&state, by_signal).len();
-    if timeout(within, tell_and_wait(&node, by_signal, &mut state)).await.is_ok() {
+    let waited = timeout(within, tell_and_wait(&node, by_signal, &mut state)).await;
+    warn_of_unclean_stops(session);
+    if waited.is_ok() {
         if node.control.last_words().is_some_and(|ended| ended.status.success()) {
             let lost = "so its last records and checks may be lost; return from the entry function instead";
             session.note(format!("`{name}` has ended its shutdown with `exit`, {lost}"));
@@ -72,6 +75,20 @@ pub(super) async fn shut_down_services(
         return Ok(());
     }
     Err(format!("the shutdown hangs: {problem}\nlet it end sooner, or raise `within`").into())
+}
+
+/// Puts each shutdown of a program into the report whose status looks like an error.
+pub(super) fn warn_of_unclean_stops(session: &Session) {
+    if session.scenario.programs().next().is_none() {
+        return;
+    }
+    let is_unclean =
+        |kind: &EventKind| matches!(kind, EventKind::Recorded { kind, .. } if kind == UNCLEAN_STOP);
+    for event in session.shared.recorder.select(&|event| is_unclean(&event.kind)) {
+        if let EventKind::Recorded { node, value, .. } = event.kind {
+            session.warn(format!("on `{node}`, {}", value.as_str().unwrap_or_default()));
+        }
+    }
 }
 
 async fn first_state(session: &Session, name: &str) -> Option<(NodeHandle, ShutdownState)> {
@@ -115,7 +132,9 @@ fn awaited(state: &ShutdownState, by_signal: bool) -> Vec<String> {
 /// Says so in the report if a node has code for its shutdown that the step cannot run or cannot wait for.
 fn note_untested(session: &Session, name: &str, state: &ShutdownState, by_signal: bool) {
     let note = |why: &str| session.note(format!("the shutdown of `{name}` was not tested: {why}"));
-    for label in &state.ended_listeners {
+    // A client has done its work by then, and a step has killed any other program.
+    let is_program = |label: &String| session.scenario.programs().any(|(process, _)| process.label == *label);
+    for label in state.ended_listeners.iter().filter(|label| !is_program(label)) {
         note(&format!("`{}` has called `Setup::stopping`, but had already ended", name_text(label)));
     }
 

@@ -9,7 +9,7 @@ use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle};
 use regatta_scenario::Words;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
-    Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, RunCommand, ScopedName, Step,
+    Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, ScopedName, Step,
 };
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -30,8 +30,6 @@ pub(super) const OK: Done = (StepOutcome::Ok, Value::Null);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 /// Checks in a row that must find the cluster idle for a `barrier`.
 const IDLE_CHECKS: u32 = 3;
-/// How long a node may take to say that its command was late.
-const REPLY_WITHIN: Duration = Duration::from_secs(2);
 
 impl ScenarioRunner {
     /// Does a step.
@@ -75,11 +73,12 @@ impl ScenarioRunner {
                     attach::run(attach::console(&self.session, to), line, expect, step.within).await?,
                 ));
             }
-            Action::Run(run) => return self.run_command(index, run, step.within).await,
+            Action::Run(run) => {
+                return Ok((StepOutcome::Ok, self.run_command(index, run, step.within).await?));
+            }
             action => {
                 let done = timeout(step.within, self.act(index, action, step.within)).await;
-                return done
-                    .unwrap_or_else(|_| Err(format!("not done after {}", seconds(step.within)).into()));
+                return done.unwrap_or_else(|_| Err(self.late(step).into()));
             }
         }
         Ok(OK)
@@ -182,16 +181,16 @@ impl ScenarioRunner {
         Ok(OK)
     }
 
-    /// Does the step `run`. Each node has `within` for it.
-    async fn run_command(&self, step: usize, run: &RunCommand, within: Duration) -> Result<Done, StepError> {
-        let mut output = Value::Null;
-        for node in self.session.targets(&run.on)? {
-            let asked = self.session.cluster.unpaused(&node)?.ask(NodeCommand::Run { step, within });
-            // The node knows best why it is late, unless a fault has paused it since.
-            let late = |_| format!("`{node}` has not answered, and the command may have had an effect");
-            output = timeout(within.saturating_add(REPLY_WITHIN), asked).await.map_err(late)??;
+    /// The message of a step that is given up.
+    fn late(&self, step: &Step) -> String {
+        let late = format!("not done after {}", seconds(step.within));
+        let has_probes = self.session.scenario.programs().any(|(_, program)| program.ready.is_some());
+        if has_probes && matches!(step.action, Action::Start(_) | Action::Restart(_)) {
+            return format!(
+                "{late}\nthe step also waits while a program is not ready; raise or remove its `within`"
+            );
         }
-        Ok((StepOutcome::Ok, output))
+        late
     }
 
     /// Sends a command to the node of a process.

@@ -60,6 +60,10 @@ pub(crate) struct Results {
     /// The figures of loads that have ended, by id.
     pub(crate) loads: BTreeMap<String, Figures>,
     pub(crate) findings: Vec<Finding>,
+    /// How the commands that are expectations have ended, by id.
+    pub(crate) commands: BTreeMap<String, Result<(), Finding>>,
+    /// When the clients were stopped for those commands. An open operation does not wait any longer from then on.
+    pub(crate) clients_stopped: Option<Duration>,
     /// Snapshot files that were accepted.
     pub(crate) accepted: Vec<String>,
     /// What checkers add to the folder of the run, by file name.

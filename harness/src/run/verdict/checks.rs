@@ -20,7 +20,7 @@ use super::clients::{Clients, declared};
 use super::grounds::{Checked, Gap, Grounds};
 use super::judge::{collect_history, collect_panics, is_judged, mention_panic};
 use super::strikes::Strikes;
-use super::{doubts, linear};
+use super::{command, doubts, linear};
 use crate::run::inject::rule_of;
 use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
@@ -105,6 +105,7 @@ impl<'a> Checks<'a> {
         }
         match &expectation.rule {
             Rule::History(name) => self.check_history(name, expectation),
+            Rule::Command { .. } => command::check(self.session, expectation),
             Rule::Always(condition)
             | Rule::Never(condition)
             | Rule::Sometimes(condition)
@@ -249,7 +250,8 @@ impl<'a> Checks<'a> {
     fn clients(&self) -> &Clients<'a> {
         self.clients.get_or_init(|| {
             let may_have_some = self.history.get().is_some() || declared(self.session).next().is_some();
-            Clients::new(self.session, may_have_some.then(|| self.history()).flatten(), self.until)
+            let until = self.session.results.lock().clients_stopped.unwrap_or(self.until);
+            Clients::new(self.session, may_have_some.then(|| self.history()).flatten(), until)
         })
     }
 

@@ -138,7 +138,8 @@ impl<'a> Clients<'a> {
             Rule::History(name) => {
                 own.contains(name) && !linearizability.contains_key(name) && !audits.contains_key(name)
             }
-            _ => rule.condition().is_none(),
+            Rule::Command { run, .. } => run.reads_history(),
+            _ => false,
         };
         if self.is_expected(checker) || self.session.scenario.expectations.iter().any(|it| may_read(&it.rule))
         {

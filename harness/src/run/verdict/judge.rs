@@ -47,7 +47,7 @@ pub(crate) fn is_judged(session: &Session, expectation: &Expectation) -> bool {
 
     let has_point = expectation.since.is_some() || expectation.until.is_some();
     match expectation.rule {
-        Rule::History(_) => true,
+        Rule::History(_) | Rule::Command { .. } => true,
         Rule::Always(_) | Rule::Never(_) if !has_point => true,
         Rule::Finally { after: None, .. } => failed.all(Action::leaves_no_state),
         _ => failed.next().is_none(),

@@ -5,6 +5,7 @@ mod artifacts;
 mod blame;
 mod checks;
 mod clients;
+pub(super) mod command;
 mod doubts;
 mod grounds;
 mod judge;

@@ -34,7 +34,13 @@ impl Cluster {
 
     /// Lets a node load its current identity, if it runs and that has not expired.
     async fn send_identity(&self, name: &str) -> Result<(), NodeError> {
-        let folder = temporary_folder().map_err(NodeError::new)?;
+        // A node in namespaces does not see the machine's temporary folder.
+        let folder = if self.context.settings.in_namespaces {
+            self.context.shared.folders.root().and_then(tempfile::tempdir_in)
+        } else {
+            temporary_folder()
+        };
+        let folder = folder.map_err(NodeError::new)?;
         let command = NodeCommand::Identity { folder: folder.path().to_owned() };
         {
             let mut state = self.state.lock();

@@ -22,7 +22,7 @@ use super::gauges::Sampler;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::Network;
 use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
-use crate::program::NodePrograms;
+use crate::program::{NodePrograms, Probing};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -117,7 +117,14 @@ impl Agent {
             control_pid,
             context: context.clone(),
             setup,
-            programs: NodePrograms::default(),
+            programs: NodePrograms::new(
+                &context.scenario,
+                &context.scenario.nodes[index],
+                Probing {
+                    follows_ready: context.settings.parts.readiness,
+                    time_factor: context.settings.time_factor,
+                },
+            ),
             clock,
             platform,
             slices: Slices::default(),
@@ -143,7 +150,7 @@ impl Agent {
             .long(self.node.runtime(), shared.recorder.now(), |pid| shared.registry.label_in_runtime(pid));
         let gauges = self.sampler.as_ref().map(|sampler| sampler.gauges(&self.node, &self.context));
         let states = self.setup.states.0.lock().clone();
-        let counted = Counted { calls, gauges, states, ..Counted::of(&self.node, parts) };
+        let counted = Counted { calls, gauges, states, ..Counted::of(&self.node, &self.programs, parts) };
         let view = match last.take().filter(|(before, _)| *before == changes) {
             Some((_, view)) if view.counted == counted => view,
             Some((_, mut view)) => {
@@ -165,10 +172,18 @@ impl Agent {
         match command {
             NodeCommand::Start { process } => reply(self.start(process).await?),
             NodeCommand::Ready => {
-                let ready = Box::pin(self.programs.ready(self.context.settings.time_factor)).await;
+                let ready = Box::pin(self.programs.ready()).await;
                 reply(ready.map_err(|why| NodeError::with_cause(Cause::Refused, why))?)
             }
             NodeCommand::Run { step, within } => reply(Box::pin(self.run_command(step, within)).await?),
+            NodeCommand::RunExpected { expectation, within } => {
+                reply(Box::pin(self.run_expected(expectation, within)).await)
+            }
+            NodeCommand::EndClients => {
+                self.context.shared.is_at_rest.store(true, Relaxed);
+                Box::pin(self.programs.clients_have_ended()).await;
+                reply(())
+            }
             NodeCommand::Dial { addr } => reply(self.dial(addr).await?),
             NodeCommand::Whereis(name) => reply(self.whereis(&name)),
             NodeCommand::Spawn { caller, spawn, within } => reply(self.spawn(caller, spawn, within).await?),
@@ -186,6 +201,9 @@ impl Agent {
             NodeCommand::Send(command) => reply(self.send(command).await?),
             NodeCommand::Suspend { pid, suspended } => {
                 let done = if suspended { runtime.suspend(pid) } else { runtime.resume(pid) };
+                if done {
+                    self.programs.pause(pid, suspended);
+                }
                 self.done(done, pid, if suspended { "is gone" } else { "is not paused" })
             }
             NodeCommand::Call { target, route, payload, deadline } => {

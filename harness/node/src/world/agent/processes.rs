@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use regatta::cluster::SpawnError;
 use regatta::{ExitReason, Pid, Reference, SendError, SpawnRemote};
-use regatta_scenario::model::{Action, ScopedName, Spawn};
+use regatta_scenario::model::{Action, Rule, ScopedName, Spawn};
 use tokio::sync::oneshot;
 
 use super::dispatch::Agent;
 use crate::behaviour::message::{self, Kind};
 use crate::behaviour::{Setup, SpawnArgs};
 use crate::history::EventKind;
-use crate::program::run_step;
+use crate::program::{CommandOf, NoAnswer, run_command};
 use crate::world::error::{Cause, NodeError};
 
 impl Agent {
@@ -47,8 +47,18 @@ impl Agent {
         let Some(Action::Run(run)) = self.context.scenario.steps.get(step).map(|step| &step.action) else {
             return Err(NodeError::new("the step has no command"));
         };
-        let output = run_step(run, within, &self.setup).await;
+        let output = run_command(run, CommandOf::Step(step), within, &self.setup).await;
         output.map_err(|why| NodeError::new(format!("on `{}`, {why}", self.setup.node)))
+    }
+
+    /// Runs the command of an expectation.
+    pub(super) async fn run_expected(&self, index: usize, within: Duration) -> Result<(), NoAnswer> {
+        let Some(Rule::Command { run, .. }) =
+            self.context.scenario.expectations.get(index).map(|it| &it.rule)
+        else {
+            return Err(NoAnswer::Broken("the expectation has no command".to_owned()));
+        };
+        run_command(run, CommandOf::Expectation(index), within, &self.setup).await.map(drop)
     }
 
     /// Starts a process from a factory.

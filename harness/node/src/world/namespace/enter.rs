@@ -3,15 +3,14 @@
 //! Another thread may have held any lock at the `fork`. So this code neither allocates nor locks, and makes its system calls
 //! through rustix, past the functions that the simulator redefines.
 
-use std::ffi::{CStr, CString};
+use std::ffi::CStr;
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use rustix::fs::{Mode, OFlags};
-use rustix::mount::{MountFlags, mount, mount_bind};
+use rustix::mount::{MountFlags, mount, mount_bind_recursive};
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, send,
     sendmsg, socket_with,
@@ -20,15 +19,17 @@ use rustix::process::{getegid, geteuid};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 use super::init;
+use super::mounts::{Bind, Mounts};
 
-/// The id of the user and the group `nobody`. A node gets it in place of root's, which PostgreSQL and others refuse.
+/// The id of the user and the group `nobody`. A node sees it in place of root's, which PostgreSQL and others refuse.
+/// For the machine's files, the node is still root.
 const NOBODY: u32 = 65_534;
 const SHARED_MEMORY: &str = "/dev/shm";
 
 /// All that the new process needs, prepared.
 pub(super) struct Entrance {
     host_name: String,
-    hosts: CString,
+    binds: Vec<Bind>,
     /// The files of the kernel that are written, in order, with their texts.
     settings: [(&'static CStr, String); 5],
     has_own_shared_memory: bool,
@@ -37,7 +38,7 @@ pub(super) struct Entrance {
 }
 
 impl Entrance {
-    pub(super) fn new(host_name: &str, hosts: &Path, control: OwnedFd) -> io::Result<Self> {
+    pub(super) fn new(host_name: &str, mounts: Mounts, control: OwnedFd) -> io::Result<Self> {
         // Without privileges, a namespace can have only the caller's own ids.
         let inside = |id| if id == 0 { NOBODY } else { id };
         let (user, group) = (geteuid().as_raw(), getegid().as_raw());
@@ -50,11 +51,16 @@ impl Entrance {
         ];
 
         // What a killed program leaves there would outlive the run. But a new mount must not hide the run's own files.
-        let own = [hosts.canonicalize()?, std::env::current_dir()?];
+        let own = [mounts.run_folder, std::env::current_dir()?];
         let has_own_shared_memory =
             Path::new(SHARED_MEMORY).is_dir() && !own.iter().any(|path| path.starts_with(SHARED_MEMORY));
-        let hosts = CString::new(hosts.as_os_str().as_bytes())?;
-        Ok(Self { host_name: host_name.to_owned(), hosts, settings, has_own_shared_memory, control })
+        Ok(Self {
+            host_name: host_name.to_owned(),
+            binds: mounts.binds,
+            settings,
+            has_own_shared_memory,
+            control,
+        })
     }
 
     /// Returns in the second process of the new namespaces. Before an error, it tells the harness what has failed.
@@ -74,8 +80,11 @@ impl Entrance {
             self.did(file.to_str().unwrap_or_default(), write(file, text))?;
         }
         self.did("setting the host name", rustix::system::sethostname(self.host_name.as_bytes()))?;
-        self.did("mounting /etc/hosts", mount_bind(&*self.hosts, c"/etc/hosts"))?;
-        // This daemon would look names up in the machine's own list of hosts.
+        for Bind { source, target, stage } in &self.binds {
+            // Without privileges, a folder can be mounted only together with the mounts below it (mount_namespaces(7)).
+            self.did(stage, mount_bind_recursive(&**source, &**target))?;
+        }
+        // Where `/run` is shared, this daemon would look names up in the machine's own list of hosts.
         let _not_installed = empty_folder(c"/run/nscd");
         if self.has_own_shared_memory {
             self.did("mounting /dev/shm", empty_folder(c"/dev/shm"))?;

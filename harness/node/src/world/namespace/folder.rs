@@ -9,6 +9,7 @@ const PREFIX: &str = "regatta-nodes-";
 /// Written once the lock is held, so that no run removes a folder that is just being made.
 const HOSTS: &str = "hosts";
 const DATA: &str = "data";
+const MACHINES: &str = "machines";
 /// The files of a scenario may hold secrets.
 const ONLY_THE_OWNER: u32 = 0o700;
 
@@ -40,6 +41,15 @@ impl RunFolder {
         Ok(Self { path: folder.keep(), _lock: lock })
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The folder with a node's `/tmp` and `/run`.
+    pub(super) fn machine(&self, node: &str) -> PathBuf {
+        self.path.join(MACHINES).join(node)
+    }
+
     pub(super) fn hosts(&self) -> PathBuf {
         self.path.join(HOSTS)
     }
@@ -68,12 +78,18 @@ fn remove_if_left(folder: &Path) -> io::Result<()> {
 
 /// Removes the data first, so that the folder stays recognisable if this is interrupted.
 fn remove(folder: &Path) -> io::Result<()> {
-    let data = folder.join(DATA);
-    if data.exists() && fs::remove_dir_all(&data).is_err() {
-        make_writable(&data)?;
-        fs::remove_dir_all(&data)?;
-    }
+    remove_tree(&folder.join(DATA))?;
+    remove_tree(&folder.join(MACHINES))?;
     fs::remove_dir_all(folder)
+}
+
+/// Removes a folder that programs have written to, if it exists.
+pub(super) fn remove_tree(folder: &Path) -> io::Result<()> {
+    if folder.exists() && fs::remove_dir_all(folder).is_err() {
+        make_writable(folder)?;
+        fs::remove_dir_all(folder)?;
+    }
+    Ok(())
 }
 
 /// Some programs protect their folders from writes, as Go does with its modules.

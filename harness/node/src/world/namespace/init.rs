@@ -11,6 +11,8 @@ use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, kill_process, pidfd_open, wait,
 };
 
+/// The harness sends this in place of `SIGCONT` if the node has to decide which of its programs go on.
+pub(super) const CONTINUE_NODE: Signal = Signal::USR1;
 /// How long a process whose parent has ended may stay a zombie.
 const REAP_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 /// A shell reports an end by a signal as this plus its number. Init cannot end by a signal of its own.
@@ -79,6 +81,7 @@ fn serve(node: Pid, control: BorrowedFd<'_>) -> Option<i32> {
         match i32::from(signal[0]) {
             // The node tells its programs.
             libc::SIGTERM => kill_process(node, Signal::TERM).ok()?,
+            signal if signal == CONTINUE_NODE.as_raw() => kill_process(node, Signal::CONT).ok()?,
             signal @ (libc::SIGSTOP | libc::SIGCONT) => signal_all(signal),
             // That includes the end of the socket, which leaves the byte as it was.
             _ => return None,

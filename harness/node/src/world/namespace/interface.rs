@@ -1,6 +1,6 @@
 //! Gives a node its interface `eth0`: one end of a veth pair. The switch reads and writes the other end, which has no address.
 //!
-//! The messages are those of rtnetlink(7). There are five of them, which is less code than calling a library for netlink.
+//! The messages are those of rtnetlink(7). There are three kinds of them, which is less code than calling a library for netlink.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -18,8 +18,9 @@ const LOOPBACK: i32 = 1;
 /// The indexes of the two ends. The kernel may have given low ones to the devices of tunnels.
 const NODE_END: i32 = 100;
 const SWITCH_END: i32 = 101;
-/// The hardware address of every `eth0`. Without ARP, a frame goes to the sender's own address, so each node accepts it.
-const HARDWARE_ADDRESS: [u8; 6] = [2, 0, 0, 0, 0, 1];
+/// The destinations beside the nodes' network that lead to `eth0`, with the bits of their prefixes: multicast and broadcast.
+/// A default route would cover both, but a connection to the outside would then hang rather than fail at once.
+const ROUTES: [(Ipv4Addr, u8); 2] = [(Ipv4Addr::new(224, 0, 0, 0), 4), (Ipv4Addr::BROADCAST, 32)];
 /// The kernel lowers this to `net.core.rmem_max`.
 const BUFFER_BYTES: usize = 8 << 20;
 
@@ -30,6 +31,12 @@ const ETHTOOL_STXCSUM: u32 = 0x17;
 /// The address of a node.
 pub(super) const fn address_of(node: NodeIndex) -> Ipv4Addr {
     Ipv4Addr::new(NETWORK[0], NETWORK[1], (node / HOSTS) as u8, (node % HOSTS + 1) as u8)
+}
+
+/// The hardware address of a node. Programs derive ids from it. The first byte marks it as locally administered.
+pub(super) const fn hardware_address_of(node: NodeIndex) -> [u8; 6] {
+    let [first, second, high, low] = address_of(node).octets();
+    [2, 0, first, second, high, low]
 }
 
 /// The node that would have this address.
@@ -45,13 +52,13 @@ pub(super) fn is_for_all(address: Ipv4Addr) -> bool {
 }
 
 /// Sets up the network in which the two sockets were made. `packets` then gets all that the node sends.
-pub(super) fn set_up(netlink: &OwnedFd, packets: &OwnedFd, address: Ipv4Addr) -> io::Result<()> {
+pub(super) fn set_up(netlink: &OwnedFd, packets: &OwnedFd, node: NodeIndex) -> io::Result<()> {
     let peer = [link(SWITCH_END, 0), attribute(libc::IFLA_IFNAME, b"switch\0")].concat();
     let peer = attribute(libc::IFLA_INFO_DATA, &attribute(VETH_INFO_PEER, &peer));
     let pair = [
         link(NODE_END, 0),
         attribute(libc::IFLA_IFNAME, b"eth0\0"),
-        attribute(libc::IFLA_ADDRESS, &HARDWARE_ADDRESS),
+        attribute(libc::IFLA_ADDRESS, &hardware_address_of(node)),
         attribute(libc::IFLA_LINKINFO, &[attribute(libc::IFLA_INFO_KIND, b"veth\0"), peer].concat()),
     ];
     request(netlink, libc::RTM_NEWLINK, libc::NLM_F_CREATE, &pair.concat())?;
@@ -63,8 +70,11 @@ pub(super) fn set_up(netlink: &OwnedFd, packets: &OwnedFd, address: Ipv4Addr) ->
         request(netlink, libc::RTM_NEWLINK, 0, &link(index, flags))?;
     }
     let header = [[libc::AF_INET as u8, 16, 0, 0], NODE_END.to_ne_bytes()].concat();
-    let message = [header, attribute(libc::IFA_LOCAL, &address.octets())].concat();
+    let message = [header, attribute(libc::IFA_LOCAL, &address_of(node).octets())].concat();
     request(netlink, libc::RTM_NEWADDR, libc::NLM_F_CREATE, &message)?;
+    for (destination, bits) in ROUTES {
+        request(netlink, libc::RTM_NEWROUTE, libc::NLM_F_CREATE, &route(destination, bits))?;
+    }
 
     sockopt::set_socket_recv_buffer_size(packets, BUFFER_BYTES)?;
     bind_to_switch_end(packets)
@@ -134,6 +144,20 @@ fn request(netlink: &OwnedFd, kind: u16, flags: libc::c_int, body: &[u8]) -> io:
 fn link(index: i32, flags: libc::c_int) -> Vec<u8> {
     let (family_and_type, changed) = (0, flags);
     [family_and_type, index, flags, changed].map(i32::to_ne_bytes).concat()
+}
+
+/// An `rtmsg` with its attributes, for a route through `eth0`.
+fn route(destination: Ipv4Addr, bits: u8) -> Vec<u8> {
+    let family_and_prefix = [libc::AF_INET as u8, bits, 0, 0];
+    let kind = [libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, libc::RT_SCOPE_LINK, libc::RTN_UNICAST];
+    let flags = [0; 4];
+    let header = [family_and_prefix, kind, flags].concat();
+    [
+        header,
+        attribute(libc::RTA_DST, &destination.octets()),
+        attribute(libc::RTA_OIF, &NODE_END.to_ne_bytes()),
+    ]
+    .concat()
 }
 
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {

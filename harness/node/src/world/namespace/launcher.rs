@@ -12,10 +12,13 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
+use regatta_scenario::model::Action;
 
 use super::folder::RunFolder;
 use super::interface::address_of;
 use super::machine::{Machine, Role};
+use super::mounts::Mounts;
+use super::shared::{self, SharedPaths};
 use super::switch::Switch;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
@@ -34,6 +37,7 @@ const REMEDY: &str = "it needs Linux 5.9 with the module veth, and user namespac
 pub struct NamespaceLauncher {
     scenario: Arc<Scenario>,
     switch: Arc<Switch>,
+    shared: SharedPaths,
     machines: Mutex<Vec<Arc<Machine>>>,
     /// `None` once the run is over.
     folder: Mutex<Option<RunFolder>>,
@@ -47,8 +51,10 @@ impl NamespaceLauncher {
             // Writing to a string does not fail.
             let _ = writeln!(hosts, "{} {}", address_of(index), node.name);
         }
-        let folder = Mutex::new(Some(RunFolder::new(&hosts)?));
-        Ok(Self { scenario, switch: Switch::start(seed)?, machines: Mutex::default(), folder })
+        let folder = RunFolder::new(&hosts)?;
+        let shared = SharedPaths::of(&scenario, folder.path());
+        let folder = Mutex::new(Some(folder));
+        Ok(Self { scenario, switch: Switch::start(seed)?, shared, machines: Mutex::default(), folder })
     }
 
     /// Tries to make a machine for this program, which is asked only for its version.
@@ -56,6 +62,10 @@ impl NamespaceLauncher {
     /// # Errors
     /// Why this system does not allow that, and the remedy.
     pub fn check(&self, program: &Path) -> Result<(), String> {
+        if let Some(why) = shared::missing(&self.scenario) {
+            return Err(why);
+        }
+
         let mut command = Command::new(program);
         command
             .env(NODE_VARIABLE, ASK_VERSION)
@@ -77,8 +87,8 @@ impl NamespaceLauncher {
         self.folder.lock().iter().for_each(|folder| context.shared.folders.set_root(folder.data()));
     }
 
-    /// Ends all that is left, and removes the run's folder. Returns a note if the switch has lost frames.
-    pub fn close(&self) -> Option<String> {
+    /// Ends all that is left, and removes the run's folder. Returns the notes for the report.
+    pub fn close(&self) -> Vec<String> {
         let folder = self.folder.lock().take();
         for machine in &*self.machines.lock() {
             machine.abandon();
@@ -87,8 +97,10 @@ impl NamespaceLauncher {
         drop(folder);
 
         let lost = self.switch.usage().overflowed;
-        (lost > 0)
-            .then(|| format!("the switch between the nodes was too slow for {lost} frames, and dropped them"))
+        let slow = (lost > 0).then(|| {
+            format!("the switch between the nodes was too slow for {lost} frames, and dropped them")
+        });
+        slow.into_iter().chain(shared::note()).collect()
     }
 
     fn machine(&self, command: Command, index: NodeIndex) -> io::Result<(Machine, std::process::Child)> {
@@ -96,8 +108,17 @@ impl NamespaceLauncher {
         let processes = || self.scenario.processes.iter().filter(|process| process.on == *name);
         let has_own_work =
             processes().all(|it| it.program.is_none()) || processes().any(|it| it.program.is_none());
-        let hosts = self.folder.lock().as_ref().map(RunFolder::hosts).ok_or_else(is_over)?;
-        Machine::start(command, Role { index, name, has_own_work }, &hosts, &self.switch)
+        let is_program = |label: &String| processes().any(|it| it.label == *label && it.program.is_some());
+        let mut actions = self.scenario.steps.iter().map(|step| &step.action);
+        let pauses_programs =
+            actions.any(|it| matches!(it, Action::Suspend { process, .. } if is_program(process)));
+
+        let mut shared = self.shared.clone();
+        shared.add(Path::new(command.get_program()));
+        let mounts = Mounts::prepare(self.folder.lock().as_ref().ok_or_else(is_over)?, name, &shared);
+        let mounts =
+            mounts.map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
+        Machine::start(command, Role { index, name, has_own_work, pauses_programs }, mounts, &self.switch)
     }
 
     fn launch(&self, launch: NodeLaunch, program: &Path, identity: &Path) -> Result<Launched, StartError> {

@@ -4,7 +4,6 @@ use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
 use std::process::{Child, Command};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +20,9 @@ use rustix::net::{
 use rustix::process::Signal;
 
 use super::enter::Entrance;
+use super::init::CONTINUE_NODE;
 use super::interface;
+use super::mounts::Mounts;
 use super::switch::{Port, Switch};
 use crate::world::backend::{Boxed, Usage};
 use crate::world::process::Enclosure;
@@ -37,11 +38,14 @@ pub(super) struct Role<'a> {
     pub(super) name: &'a str,
     /// Whether the node's own process runs code of the service, and not only programs.
     pub(super) has_own_work: bool,
+    /// Whether a step pauses one of its programs, which has to stay paused when the node goes on.
+    pub(super) pauses_programs: bool,
 }
 
 pub(super) struct Machine {
     pub(super) index: NodeIndex,
     has_own_work: bool,
+    pauses_programs: bool,
     waiter: u32,
     switch: Arc<Switch>,
     /// `None` once it has ended. A run with many crashes would otherwise keep all their networks.
@@ -61,13 +65,13 @@ impl Machine {
     pub(super) fn start(
         mut command: Command,
         role: Role<'_>,
-        hosts: &Path,
+        mounts: Mounts,
         switch: &Arc<Switch>,
     ) -> io::Result<(Self, Child)> {
         let (control, inner) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         set_socket_timeout(&control, Timeout::Recv, Some(ANSWER_WITHIN))?;
-        let entrance = Entrance::new(role.name, hosts, inner)?;
+        let entrance = Entrance::new(role.name, mounts, inner)?;
         // SAFETY: the closure runs just after `fork`, and neither allocates nor locks.
         unsafe { command.pre_exec(move || entrance.enter()) };
         // Ctrl-C in a terminal reaches only the harness.
@@ -81,8 +85,7 @@ impl Machine {
         let connected = <[OwnedFd; 2]>::try_from(sockets)
             .map_err(|_| io::Error::other("its sockets have not arrived"))
             .and_then(|[netlink, packets]| {
-                interface::set_up(&netlink, &packets, interface::address_of(role.index))
-                    .map(|()| Arc::new(packets))
+                interface::set_up(&netlink, &packets, role.index).map(|()| Arc::new(packets))
             });
         let port = match connected {
             Ok(port) => port,
@@ -97,6 +100,7 @@ impl Machine {
         let machine = Self {
             index: role.index,
             has_own_work: role.has_own_work,
+            pauses_programs: role.pauses_programs,
             waiter: waiter.id(),
             switch: switch.clone(),
             links: Mutex::new(Some(Links { control, port })),
@@ -133,7 +137,7 @@ impl Enclosure for Machine {
         if signal == Signal::KILL {
             self.abandon();
         } else if let Some(links) = &*self.links.lock() {
-            links.signal(signal);
+            links.signal(if signal == Signal::CONT && self.pauses_programs { CONTINUE_NODE } else { signal });
         }
         Box::pin(ready(()))
     }

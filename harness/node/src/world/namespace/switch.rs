@@ -15,7 +15,7 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::interface::{self, is_for_all, node_at};
+use super::interface::{self, hardware_address_of, is_for_all, node_at};
 use super::packet::{ETHERNET_HEADER_BYTES, Headers, Protocol};
 use crate::fault::capture::{Capture, Captured, ServicePacket};
 use crate::fault::emulator::{Counts, NetworkEmulator, PacketFate};
@@ -169,7 +169,7 @@ impl State {
         let mut buffer = [0; FRAME_BYTES_MAX];
         for _ in 0..BATCH {
             let Ok((bytes, _)) = recv(port, &mut buffer, RecvFlags::DONTWAIT) else { return };
-            let frame = &buffer[..bytes];
+            let frame = &mut buffer[..bytes];
             // The node's kernel makes no such frame.
             let Some(headers) = Headers::of(frame) else { continue };
 
@@ -182,7 +182,13 @@ impl State {
         }
     }
 
-    fn forward(&mut self, from: NodeIndex, to: NodeIndex, frame: &[u8], headers: &Headers) {
+    fn forward(&mut self, from: NodeIndex, to: NodeIndex, frame: &mut [u8], headers: &Headers) {
+        // Without ARP, a node sends all but multicast to its own hardware address, which the receiver would ignore.
+        if !headers.to_ip.is_multicast() {
+            let receiver = hardware_address_of(to);
+            frame[..receiver.len()].copy_from_slice(&receiver);
+        }
+
         let now = self.started.elapsed();
         let (kept, judged) = frame.split_at(headers.judged_from());
         let fate = self.emulator.judge(now, from, to, judged);

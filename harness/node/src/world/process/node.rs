@@ -32,7 +32,6 @@ use crate::fault::network::Key;
 use crate::fault::socket::Tap;
 use crate::history::{Recorder, enter_for_good, subscriber};
 use crate::instrument::ThreadObserver;
-use crate::program::Frozen;
 use crate::world::backend::NodeLaunch;
 use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -259,7 +258,7 @@ async fn serve(
                 ToNode::Registry(entries) => context.shared.registry.import(&entries),
                 ToNode::Tally { label, counts } => context.shared.tallies.mirror(&label, counts),
                 ToNode::Hold { number } => {
-                    let _frozen = context.settings.in_namespaces.then(Frozen::new);
+                    let _frozen = context.settings.in_namespaces.then(|| node.agent.programs.freeze());
                     reporter.reply(number, reply(()));
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();

@@ -1,0 +1,112 @@
+//! All programs of one start of a node, as steps and conditions address them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use regatta::{Pid, Runtime};
+use regatta_scenario::model::{Node, Program, Scenario};
+
+use super::freeze::Frozen;
+use super::history::HistoryReader;
+use super::life::{Probing, Started};
+use super::processes::Processes;
+use crate::behaviour::Setup;
+
+/// The kernel walks through all pages of a process to tell its memory, which takes too long for each view.
+const MEASURE_EVERY: Duration = Duration::from_millis(200);
+
+/// The programs of one start of a node.
+pub(crate) struct NodePrograms {
+    /// How many the file gives to the node.
+    count: usize,
+    is_in_cluster: bool,
+    probing: Probing,
+    /// Each with the process that stands for it.
+    started: Mutex<Vec<(Pid, Arc<Started>)>>,
+    /// When their memory was last measured, and the result.
+    memory_kib: Mutex<Option<(Instant, u64)>>,
+}
+
+impl NodePrograms {
+    pub(crate) fn new(scenario: &Scenario, node: &Node, probing: Probing) -> Self {
+        let count = scenario.programs().filter(|(process, _)| process.on == node.name).count();
+        Self {
+            count,
+            is_in_cluster: node.cluster,
+            probing,
+            started: Mutex::default(),
+            memory_kib: Mutex::default(),
+        }
+    }
+
+    /// Starts a program, and returns the process that stands for it.
+    ///
+    /// # Errors
+    /// Why it does not run.
+    pub(crate) async fn start(
+        &self,
+        program: Arc<Program>,
+        runtime: &Runtime,
+        setup: Setup,
+    ) -> Result<Pid, String> {
+        let (pid, started) = Started::start(program, self.probing, runtime, setup).await?;
+        self.started.lock().push((pid, started));
+        Ok(pid)
+    }
+
+    /// Waits until each program is ready.
+    ///
+    /// # Errors
+    /// One has failed, or is late.
+    pub(crate) async fn ready(&self) -> Result<(), String> {
+        for started in self.all() {
+            started.ready().await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the node is ready now. Outside of a cluster, its programs do not wait for Regatta's runtime.
+    pub(crate) fn is_node_ready(&self, is_runtime_ready: bool) -> bool {
+        let ready = self.started.lock().iter().filter(|(_, started)| started.is_ready()).count();
+        ready == self.count && (is_runtime_ready || self.count > 0 && !self.is_in_cluster)
+    }
+
+    pub(crate) fn memory_kib(&self) -> u64 {
+        if self.count == 0 {
+            return 0;
+        }
+        let mut last = self.memory_kib.lock();
+        last.take_if(|(at, _)| at.elapsed() >= MEASURE_EVERY);
+        last.get_or_insert_with(|| (Instant::now(), Processes::all().memory_kib())).1
+    }
+
+    /// Pauses the program for which a process stands, or lets it go on. Does nothing for any other process.
+    pub(crate) fn pause(&self, process: Pid, paused: bool) {
+        if let Some((_, started)) = self.started.lock().iter().find(|(pid, _)| *pid == process) {
+            started.pause(paused);
+        }
+    }
+
+    /// Stops all of them, until the result is dropped.
+    pub(crate) fn freeze(&self) -> Frozen {
+        Frozen::new(
+            self.all().iter().filter(|started| started.is_paused()).map(|started| started.group).collect(),
+        )
+    }
+
+    pub(crate) async fn clients_have_ended(&self) {
+        for client in self.all().iter().filter(|started| started.history.is_some()) {
+            client.ended().await;
+        }
+    }
+
+    /// Records what the clients have printed so far.
+    pub(crate) fn drain(&self) {
+        self.started.lock().iter().flat_map(|(_, started)| &started.history).for_each(HistoryReader::drain);
+    }
+
+    fn all(&self) -> Vec<Arc<Started>> {
+        self.started.lock().iter().map(|(_, started)| started.clone()).collect()
+    }
+}

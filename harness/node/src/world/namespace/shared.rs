@@ -1,0 +1,227 @@
+//! Decides what the nodes see of the machine's `/tmp` and `/run`: what the run needs, and what its file names.
+//!
+//! A path that a file spells out is often the place of a server's socket, which has to be the node's own. So such a path is
+//! shared only if nothing points to that use. A path from a placeholder or from `shared_paths` is always meant as the machine's.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::fs;
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::{Path, PathBuf};
+
+use regatta_scenario::Scenario;
+use regatta_scenario::model::{CommandLine, Piece, Template};
+use regatta_text::{files, name_text};
+
+pub(super) const TMP: &str = "/tmp";
+pub(super) const RUN: &str = "/run";
+/// The variables that list folders which programs use without naming them.
+const VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "HOME", "TMPDIR"];
+/// On many systems, these are links into `/run`.
+const SYSTEM_FILES: [&str; 2] = ["/etc/hosts", "/etc/resolv.conf"];
+/// A program in a folder with such a name has its libraries beside that folder, as in a virtual environment of Python.
+const PROGRAM_FOLDERS: [&str; 3] = ["bin", "sbin", ".bin"];
+/// What ends a path in an argument, a script or a configuration, beside white space.
+const SEPARATORS: &str = "\"'`=:;,&|<>()[]{}@";
+
+/// Paths of the machine. No link lies on the way to any of them.
+#[derive(Clone, Default)]
+pub(super) struct SharedPaths {
+    /// The files and folders that all nodes see.
+    shared: BTreeSet<PathBuf>,
+    /// The links by which those were named, with their targets.
+    pub(super) links: BTreeMap<PathBuf, PathBuf>,
+    /// The folders that the file names, and of which each node gets an empty one.
+    pub(super) empty: BTreeSet<PathBuf>,
+}
+
+impl SharedPaths {
+    pub(super) fn of(scenario: &Scenario, run_folder: &Path) -> Self {
+        let mut paths = Self::default();
+        let needed = [run_folder.to_owned(), project()].into_iter().chain(SYSTEM_FILES.map(PathBuf::from));
+        for path in needed.chain(scenario.shared_paths.iter().map(|path| filled(path).into())) {
+            let found = paths.resolve(&path);
+            paths.shared.extend(found);
+        }
+        VARIABLES.into_iter().flat_map(listed_in).for_each(|folder| paths.add(&folder));
+        for program in scenario.commands().filter_map(|command| command.arguments.first().map(filled)) {
+            // An entry of `PATH` may hold only a link to the program.
+            let found =
+                listed_in("PATH").into_iter().map(|folder| folder.join(&program)).find(|it| it.is_file());
+            found.inspect(|program| paths.add(program));
+        }
+
+        let set_ups = scenario.programs().flat_map(|(_, program)| &program.setup);
+        let created: BTreeSet<PathBuf> = set_ups.flat_map(created_by).collect();
+        for template in scenario.templates() {
+            paths.add_template(template, &created);
+        }
+        for arguments in scenario.started().filter_map(|(_, arguments)| arguments) {
+            paths_in(&arguments.to_string()).for_each(|path| paths.add_spelt_out(path, &created));
+        }
+        paths
+    }
+
+    /// Shares the folder that a path leads into.
+    pub(super) fn add(&mut self, path: &Path) {
+        let place = self.place_of(path);
+        self.shared.extend(place);
+    }
+
+    /// The shared paths below a folder, without those within another. `None` if the whole folder is shared.
+    pub(super) fn below(&self, root: &Path) -> Option<Vec<&Path>> {
+        let mut below: Vec<&Path> =
+            self.shared.iter().map(PathBuf::as_path).filter(|it| it.starts_with(root)).collect();
+        below.dedup_by(|later, earlier| later.starts_with(*earlier));
+        (below != [root]).then_some(below)
+    }
+
+    fn add_template(&mut self, template: &Template, created: &BTreeSet<PathBuf>) {
+        let mut spelt_out = BTreeSet::new();
+        let mut values = Vec::new();
+        for piece in &template.0 {
+            match piece {
+                Piece::Text(text) => spelt_out.extend(paths_in(text)),
+                Piece::List(list) => self.add_template(&list.each, created),
+                Piece::Variable(name) => values.extend(listed_in(name)),
+                Piece::Project => values.push(project()),
+                _ => {}
+            }
+        }
+
+        values.iter().for_each(|path| self.add(path));
+        // Within a longer text, a space in such a value looks like the end of a path.
+        let is_cut = |path: &Path| {
+            let start = format!("{} ", path.display());
+            !path.exists() && values.iter().any(|value| value.to_string_lossy().starts_with(&start))
+        };
+        for path in paths_in(&filled(template)).filter(|path| !is_cut(path)) {
+            if spelt_out.contains(path) {
+                self.add_spelt_out(path, created);
+            } else {
+                self.add(path);
+            }
+        }
+    }
+
+    fn add_spelt_out(&mut self, path: &Path, created: &BTreeSet<PathBuf>) {
+        let Some(place) = self.place_of(path) else { return };
+        // Packages install the folders for their servers' sockets directly in `/run`.
+        let is_for_sockets =
+            place.parent() == Some(Path::new(RUN)) || created.contains(&place) || has_socket(&place);
+        if !is_for_sockets {
+            self.shared.insert(place);
+        } else if place.is_dir() {
+            self.empty.insert(place);
+        }
+    }
+
+    /// The nearest folder at or above a path that exists, if that lies below `/tmp` or `/run`. A file directly in those two
+    /// stands for itself.
+    fn place_of(&mut self, path: &Path) -> Option<PathBuf> {
+        let is_hidden =
+            |path: &&Path| [TMP, RUN].map(real).iter().any(|root| path.starts_with(root) && path != root);
+        let found = path.ancestors().find_map(|above| self.resolve(above))?;
+
+        let mut upwards = found.ancestors().take_while(is_hidden);
+        let mut place = upwards.next()?;
+        if place.is_file() {
+            place = upwards.next().unwrap_or(place);
+        }
+        if PROGRAM_FOLDERS.iter().any(|name| place.ends_with(name)) {
+            place = upwards.next().unwrap_or(place);
+        }
+        Some(place.to_owned())
+    }
+
+    /// The path without links, if it exists. Notes those links, so that the path works in a node as it is written.
+    fn resolve(&mut self, path: &Path) -> Option<PathBuf> {
+        let found = path.canonicalize().ok()?;
+        // A slash at its end would make the kernel follow the last link.
+        for link in path.components().as_path().ancestors() {
+            if let (Ok(target), Some(folder), Some(name)) =
+                (fs::read_link(link), link.parent(), link.file_name())
+                && self.links.insert(real(folder).join(name), target.clone()).is_none()
+            {
+                self.resolve(&folder.join(target));
+            }
+        }
+        Some(found)
+    }
+}
+
+/// Says which entry of `shared_paths` this machine does not have, if there is one.
+pub(super) fn missing(scenario: &Scenario) -> Option<String> {
+    scenario.shared_paths.iter().find_map(|template| {
+        for piece in &template.0 {
+            if let Piece::Variable(name) = piece
+                && env::var_os(name).is_none()
+            {
+                return Some(format!("`shared_paths` needs the environment variable `{name}`; set it"));
+            }
+        }
+        let path = filled(template);
+        let error = fs::metadata(&path).err()?;
+        Some(format!(
+            "`{}` of `shared_paths` cannot be shared: {error}; create it before the run",
+            name_text(&path)
+        ))
+    })
+}
+
+/// A note for the report, if the project keeps the nodes from having a folder of their own.
+pub(super) fn note() -> Option<String> {
+    let root = [TMP, RUN].into_iter().find(|root| real(root) == project())?;
+    Some(format!(
+        "the nodes share the machine's `{root}`, which is the project; give the project a folder of its own"
+    ))
+}
+
+/// The path without links, or as it is if it does not exist.
+pub(super) fn real(path: impl AsRef<Path>) -> PathBuf {
+    path.as_ref().canonicalize().unwrap_or_else(|_| path.as_ref().to_owned())
+}
+
+fn project() -> PathBuf {
+    real(Path::new(".").join(files::project()))
+}
+
+fn listed_in(variable: &str) -> Vec<PathBuf> {
+    env::split_paths(&env::var_os(variable).unwrap_or_default()).filter(|path| path.is_absolute()).collect()
+}
+
+/// The text with the placeholders that are known before the run. Each other one ends a path.
+fn filled(template: &Template) -> String {
+    let text = |piece: &Piece| match piece {
+        Piece::Text(text) => text.clone(),
+        Piece::Project => project().to_string_lossy().into_owned(),
+        Piece::Variable(name) => env::var(name).unwrap_or_default(),
+        // The letter keeps what follows from looking like an absolute path.
+        _ => " x".to_owned(),
+    };
+    template.0.iter().map(text).collect()
+}
+
+/// The absolute paths in a text, also directly behind an option as in `-I/tmp/include`.
+fn paths_in(text: &str) -> impl Iterator<Item = &Path> {
+    let words = text.split(|letter: char| letter.is_whitespace() || SEPARATORS.contains(letter));
+    let words = words
+        .map(|word| word.strip_prefix('-').map_or(word, |rest| rest.trim_start_matches(char::is_alphabetic)));
+    // A whole argument may be a path with spaces.
+    words.chain([text]).map(Path::new).filter(|path| path.is_absolute())
+}
+
+/// The folders that a command makes with `mkdir`. The file does not expect those to come from the machine.
+fn created_by(command: &CommandLine) -> Vec<PathBuf> {
+    let script = command.arguments.iter().map(filled).collect::<Vec<_>>().join(" ");
+    let arguments = script.split([';', '&', '|', '\n']).filter_map(|part| Some(part.split_once("mkdir ")?.1));
+    // What is left of `/tmp/out/{{name}}` is only the folder above the new one.
+    let whole: Vec<String> = arguments.map(|text| text.replace("/ x", "/x")).collect();
+    whole.iter().flat_map(|text| paths_in(text)).map(real).collect()
+}
+
+/// Whether this is a Unix socket, or a folder with one.
+fn has_socket(path: &Path) -> bool {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.file_type());
+    entries.chain([fs::metadata(path).map(|it| it.file_type())]).flatten().any(|kind| kind.is_socket())
+}

@@ -1,0 +1,48 @@
+//! What a condition reads of an observation, as far as its text tells.
+
+use super::Condition;
+use super::datum::Datum;
+use super::expression::{Expression, Kind};
+
+impl Condition {
+    /// Each chain of a variable with its fields and indexes: `nodes[0].view` gives `nodes`, `0` and `view`. A part that is
+    /// computed is empty.
+    pub(crate) fn reads(&self) -> Vec<Vec<String>> {
+        let mut chains = Vec::new();
+        self.collect(&self.expression, &mut chains);
+        chains
+    }
+
+    fn collect(&self, expression: &Expression, chains: &mut Vec<Vec<String>>) {
+        let chain = self.chain(expression, chains);
+        chains.push(chain);
+    }
+
+    /// Returns the chain that ends with this expression, and collects the other chains within it.
+    fn chain(&self, expression: &Expression, chains: &mut Vec<Vec<String>>) -> Vec<String> {
+        let inner: Vec<&Expression> = match &expression.kind {
+            Kind::Variable(name) => return vec![name.clone()],
+            Kind::Field(operand, field) | Kind::Has(operand, field) => {
+                return [self.chain(operand, chains), vec![field.name.to_string()]].concat();
+            }
+            Kind::Index(operand, index) => {
+                self.collect(index, chains);
+                let key = match &index.kind {
+                    Kind::Literal(Datum::Text(key)) => key.to_string(),
+                    Kind::Literal(_) => index.text(&self.source),
+                    _ => String::new(),
+                };
+                return [self.chain(operand, chains), vec![key]].concat();
+            }
+            Kind::Literal(_) => Vec::new(),
+            Kind::List(all) | Kind::All(all) | Kind::Any(all) | Kind::Call(_, all) => all.iter().collect(),
+            Kind::Map(entries) => entries.iter().flat_map(|(key, value)| [key, value]).collect(),
+            Kind::Not(operand) | Kind::Negate(operand) => vec![operand],
+            Kind::Binary(_, left, right) => vec![left, right],
+            Kind::Conditional(test, yes, no) => vec![test, yes, no],
+            Kind::Macro(each) => [&each.range, &each.body].into_iter().chain(&each.only_if).collect(),
+        };
+        inner.into_iter().for_each(|part| self.collect(part, chains));
+        vec![String::new()]
+    }
+}

@@ -1,0 +1,142 @@
+//! Runs the commands of a file on its nodes: those of steps, and those that are expectations. Keeps their output for the folder.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use regatta_node::world::{CommandFiles, CommandOf, NoAnswer, NodeCommand};
+use regatta_scenario::document::Finding;
+use regatta_scenario::model::{JEPSEN, Rule, RunCommand};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use super::runner::ScenarioRunner;
+use super::shutdown::warn_of_unclean_stops;
+use crate::run::session::{Session, StepError};
+use crate::run::verdict::{collect_history, command};
+
+/// How long a node may take to say that its command was late.
+const REPLY_WITHIN: Duration = Duration::from_secs(2);
+/// How long a client may take to end before the commands run. That is the default of the step `stop`.
+const CLIENTS_END_WITHIN: Duration = Duration::from_secs(10);
+
+/// Keeps the output of a command when it is dropped, and so also if the run's timeout ends the wait for the command.
+struct OutputKeeper<'a> {
+    session: &'a Session,
+    command: CommandOf,
+    node: &'a str,
+}
+
+impl ScenarioRunner {
+    /// Does the step `run`, and returns the last output. Each node has `within` for it.
+    pub(super) async fn run_command(
+        &self,
+        step: usize,
+        run: &RunCommand,
+        within: Duration,
+    ) -> Result<Value, StepError> {
+        let mut output = Value::Null;
+        for node in self.session.targets(&run.on)? {
+            output = self.run_on(&node, CommandOf::Step(step), within).await?;
+        }
+        Ok(output)
+    }
+
+    /// Runs the commands that are expectations, in order, and keeps their results for the verdict.
+    pub(super) async fn run_expected_commands(&self) {
+        let session = &self.session;
+        let commands =
+            session.scenario.expectations.iter().enumerate().filter_map(|(index, it)| match &it.rule {
+                Rule::Command { run, within } => Some((index, &it.id, run, *within)),
+                _ => None,
+            });
+        let commands: Vec<_> = commands.collect();
+        if commands.is_empty() {
+            return;
+        }
+
+        session.results.lock().clients_stopped = Some(session.points.now());
+        self.end_clients().await;
+        for (index, id, run, within) in commands {
+            let result = self.run_expected(index, run, within).await;
+            session.results.lock().commands.insert(id.clone(), result);
+        }
+    }
+
+    /// The state that a command examines must not change under it, and must agree with the history.
+    async fn end_clients(&self) {
+        let within = CLIENTS_END_WITHIN * self.session.cluster.context().settings.time_factor;
+        let ended = self.unpaused_nodes().map(async |node| {
+            if timeout(within, node.ask::<()>(NodeCommand::EndClients)).await.is_err() {
+                let late = format!(
+                    "a client on `{}` still ran {} s after its `stop_signal`",
+                    node.name,
+                    within.as_secs()
+                );
+                self.session
+                    .warn(format!("{late}, so the expectations with `run` may have met its operations"));
+            }
+        });
+        join_all(ended).await;
+        warn_of_unclean_stops(&self.session);
+    }
+
+    async fn run_expected(&self, index: usize, run: &RunCommand, within: Duration) -> Result<(), Finding> {
+        let not_run = |error: StepError| command::unjudged(&error.message);
+        if run.reads_history() {
+            self.write_history().map_err(not_run)?;
+        }
+
+        let of = CommandOf::Expectation(index);
+        for node in self.session.targets(&run.on).map_err(not_run)? {
+            let answer: Result<(), NoAnswer> = self.run_on(&node, of, within).await.map_err(not_run)?;
+            answer.map_err(|why| command::failed(&self.session, &node, &of.file_name(&node), why))?;
+        }
+        Ok(())
+    }
+
+    /// Writes the file for which `{{history}}` stands, and keeps it for the folder.
+    fn write_history(&self) -> Result<(), StepError> {
+        let session = &self.session;
+        let history = collect_history(session, session.points.now());
+        let history = history.ok_or("the history is too long to keep; let the clients do less")?;
+        let checker = session.options.behaviours.linearizability.get(JEPSEN);
+        let text = checker.ok_or("the suite has replaced the checker `jepsen`")?.export(&history)?;
+
+        let written =
+            CommandFiles::open(&session.shared).and_then(|files| std::fs::write(files.history(), &text));
+        written.map_err(|error| format!("the history cannot be written: {error}"))?;
+        session.results.lock().files.insert(format!("history-{JEPSEN}.edn"), text);
+        Ok(())
+    }
+
+    async fn run_on<T: DeserializeOwned>(
+        &self,
+        node: &str,
+        command: CommandOf,
+        within: Duration,
+    ) -> Result<T, StepError> {
+        let cluster = &self.session.cluster;
+        let _keeper = OutputKeeper { session: &self.session, command, node };
+        let asked = cluster.unpaused(node)?.ask(match command {
+            CommandOf::Step(step) => NodeCommand::Run { step, within },
+            CommandOf::Expectation(expectation) => NodeCommand::RunExpected { expectation, within },
+        });
+
+        // The node knows best why it is late, unless a fault has paused it since.
+        let patience = within.saturating_add(REPLY_WITHIN * cluster.context().settings.time_factor);
+        let late = |_| format!("`{node}` has not answered, and the command may have had an effect");
+        Ok(timeout(patience, asked).await.map_err(late)??)
+    }
+}
+
+impl Drop for OutputKeeper<'_> {
+    fn drop(&mut self) {
+        // Without this folder, the command has not started either.
+        let Ok(files) = CommandFiles::open(&self.session.shared) else { return };
+        let output = files.output(self.command, self.node);
+        if !output.is_empty() {
+            self.session.results.lock().files.insert(self.command.file_name(self.node), output);
+        }
+    }
+}

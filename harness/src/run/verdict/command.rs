@@ -1,0 +1,50 @@
+//! The verdict on a command that is an expectation.
+
+use regatta_node::world::NoAnswer;
+use regatta_scenario::document::evidence::Examined;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::model::Expectation;
+
+use super::grounds::Checked;
+use crate::run::session::{Session, finding};
+
+/// Reads the result that the run has kept after its calm phase.
+pub(super) fn check(session: &Session, expectation: &Expectation) -> Checked {
+    match session.results.lock().commands.get(&expectation.id) {
+        Some(Ok(())) => Checked::Held(Examined::Ran),
+        Some(Err(found)) => found.clone().into(),
+        None => Checked::CutShort,
+    }
+}
+
+/// The finding of a command that has not succeeded on a node. `file` has its output.
+pub(crate) fn failed(session: &Session, node: &str, file: &str, why: NoAnswer) -> Finding {
+    let why = match why {
+        NoAnswer::Failed(why) => why,
+        NoAnswer::Broken(why) => return unjudged(&format!("on `{node}`, {why}")),
+    };
+    // The message tells failures apart, so it has neither the node nor the output.
+    let mut lines = why.lines();
+    let message = format!("the command fails: {}", lines.next().unwrap_or_default());
+    let mut values: Vec<String> = lines.map(str::to_owned).collect();
+
+    let results = session.results.lock();
+    let output = if results.files.contains_key(file) {
+        format!("its output is in {file}")
+    } else {
+        "printed nothing".to_owned()
+    };
+    values.push(format!("in this run, it ran on `{node}`, and {output}"));
+    if let Some(index) = results.steps.iter().position(|step| !step.has_succeeded()) {
+        values.push(format!(
+            "before that, step {} had not succeeded; if the command needs that step, set `despite`",
+            index + 1
+        ));
+    }
+    Finding { values: Some(values.join("\n")), ..finding(Outcome::Fail, "", message) }
+}
+
+/// The finding of a command whose end says nothing about the service.
+pub(crate) fn unjudged(why: &str) -> Finding {
+    finding(Outcome::Invalid, "", format!("the command cannot judge the run: {why}"))
+}

@@ -39,7 +39,7 @@ const FILES: [(&str, &str); 16] = [
     ("log.txt", "the logs of all nodes in the order of time, with each fault point that fired"),
     ("output-", "all that the command of a step or an expectation has printed, by its number and its node"),
     (SCENARIO, "the scenario as it was run"),
-    ("disks", "the real files that the last crashes have left, by node and time"),
+    ("disks", "the real files that crashes have left, by node and time"),
     ("views.txt", "the global names on which nodes disagree"),
     ("timeline-", "a violation of linearizability, as a timeline"),
     ("history-", "the operations that a check of linearizability saw, in Jepsen's format"),

@@ -22,7 +22,8 @@ use super::apart;
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
 use super::session::{RunOptions, Session};
-use super::verdict::RunReport;
+use super::verdict::timeline::{self, timeline};
+use super::verdict::{Artifacts, RunReport};
 use super::watchdog::{Watched, watch};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
@@ -238,6 +239,12 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         }
     };
 
+    let _guard = apart::if_program_ends({
+        let (session, backend, sim) = (runner.session.clone(), backend.clone(), sim.clone());
+        let report = report.clone();
+        move || rescue(report, &session, &sim, &*backend)
+    });
+
     let recorder = &context.shared.recorder;
     match watch(&context.pulse, runner.patience(), || runner.warn_of_standstill(), simulate)? {
         Watched::Done(played) => {
@@ -246,9 +253,9 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             mix_results(&context, report);
             report.digest = Some(recorder.digest());
             report.notes.extend(sim.notes());
-            report.notes.extend(context.shared.folders.notes());
-            if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
-                artifacts.disks = files.crashed_disks();
+            explain_files(report, &context);
+            if let Some(files) = context.shared.folders.files().filter(|_| report.failure().is_some()) {
+                report.notes.extend(files.likely_causes());
             }
             if !system::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
                 report.findings.clear();
@@ -259,6 +266,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             // How far it came depends on the machine, so it has no digest.
             let explained = runner.give_up(report);
             report.notes = [sim.escapes(), sim.notes_of_threads()].concat();
+            explain_unfinished(report, &context);
             sim.halt();
             thread.leave();
             explained?;
@@ -268,6 +276,40 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     report.escapes = sim.escapes();
     finish(report, &context, &*backend);
     Ok(())
+}
+
+/// The report of a simulation whose service is ending the program. Runs on another thread.
+fn rescue(mut report: RunReport, session: &Session, sim: &Sim, backend: &dyn Backend) -> RunReport {
+    let context = session.cluster.context();
+    // The time that this takes is no standstill.
+    context.pulse.rest_for_good();
+
+    let tokio = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    report.artifacts = tokio.ok().map(|tokio| Box::new(tokio.block_on(Artifacts::recorded(session))));
+    (report.exits, report.exits_left_out) = session.exits();
+    report.virtual_time = Some(context.shared.recorder.now());
+    report.notes = sim.escapes();
+    explain_unfinished(&mut report, context);
+    finish(&mut report, context, backend);
+    report
+}
+
+/// Adds the faults and the disks of a simulation that does not reach its verdict.
+fn explain_unfinished(report: &mut RunReport, context: &RunContext) {
+    report.timeline = timeline(&context.scenario, &context.shared.recorder.select(&timeline::is_shown));
+    if let Some(files) = context.shared.folders.files() {
+        files.keep_present_disks();
+        report.notes.extend(files.likely_causes());
+    }
+    explain_files(report, context);
+}
+
+/// Adds the notes on files, and the disks that the run's folder gets.
+fn explain_files(report: &mut RunReport, context: &RunContext) {
+    report.notes.extend(context.shared.folders.notes());
+    if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
+        artifacts.disks = files.crashed_disks();
+    }
 }
 
 /// Whether an event is the panic with which tokio refuses a socket in a runtime without I/O.

@@ -99,7 +99,9 @@ impl DataFolders {
     }
 
     fn create(&self, name: &str) -> io::Result<PathBuf> {
-        let path = self.root()?.join(name);
+        let root = self.root()?;
+        self.files().inspect(|files| files.set_root(&root));
+        let path = root.join(name);
         std::fs::create_dir_all(&path)?;
         Ok(path)
     }

@@ -4,7 +4,7 @@ use std::fs::{self, Metadata};
 use std::io::Seek;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, RawFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use regatta_types::{DiskFault, WriteMoment};
@@ -12,10 +12,15 @@ use rustix::io::Errno;
 
 use super::disk::{Disk, Origin, WHOLE};
 use super::life::Life;
-use super::lookup::{Found, borrow, each_disk, has_disks, unfollowed};
+use super::lookup::{Found, borrow, each_disk, have_models, path_of, unfollowed};
 use super::mappings::Mapping;
 use super::names::Entry;
+use super::outside;
+use super::times::{Subject, WallClock};
 use super::writes::Write;
+
+/// The bit of `O_TMPFILE` that `O_DIRECTORY` lacks, on x86-64 and Arm. The crate `libc` has the flag only for Linux.
+const UNNAMED: i32 = 0o20_000_000;
 
 /// A system call that may change a file, or make it durable.
 #[derive(Debug)]
@@ -44,8 +49,12 @@ pub(crate) enum Call<'a> {
     Link(At<'a>, At<'a>),
     Rename(At<'a>, At<'a>),
     Remove(At<'a>),
-    /// Changes a file by its path, in a way that is found by comparing.
-    Other(At<'a>),
+    /// Sets the length of a file by its path.
+    TruncateAt(At<'a>),
+    /// A function of the C library is about to empty a file unseen. The call is made only if a model has that file.
+    TruncateEarly(At<'a>),
+    /// Changes a file in a way that is found by comparing.
+    Other(RawFd),
 }
 
 /// A path, and the descriptor of the folder at which it begins if it is relative.
@@ -57,8 +66,7 @@ pub(crate) struct Caller<'a> {
     /// These two are known on the threads of a simulated node.
     pub(crate) node: Option<&'a str>,
     pub(crate) life: Option<&'a Life>,
-    /// What its wall clock reads, if the call changes the content of a file.
-    pub(crate) now: SystemTime,
+    pub(crate) now: WallClock<'a>,
     /// Lets the kernel make the call. A write of one part can be given a shorter length.
     pub(crate) perform: &'a dyn Fn(Option<usize>) -> Result<isize, Errno>,
     pub(crate) slow_syncs: SlowSyncs,
@@ -82,28 +90,86 @@ impl Call<'_> {
             if caller.life.is_some_and(|life| self.is_too_late(life)) {
                 return Some(Err(Errno::IO));
             }
-            if !has_disks() {
-                return None;
+
+            let follow = || have_models().then(|| self.follow(caller)).flatten();
+            if let Self::Sync(descriptor) = *self {
+                // The file may have been written unseen.
+                Subject::Open(descriptor).date(caller.now, false);
+            }
+            let changed = self.changed_files();
+            if changed.is_empty() {
+                return follow();
             }
 
-            match *self {
-                Self::Write { descriptor, offset, parts, flags } => {
-                    caller.write(&*borrow(descriptor)?, offset, parts, flags)
-                }
-                Self::Truncate(descriptor) => caller.resize(&*borrow(descriptor)?, None),
-                Self::Allocate(descriptor, end) => caller.resize(&*borrow(descriptor)?, Some(end)),
-                Self::Sync(descriptor) => Some(caller.sync(&Found::open_as(descriptor)?, &WHOLE).map(|()| 0)),
-                Self::SyncMemory(ref addresses) => caller.sync_memory(addresses),
-                Self::SyncAll => Some(caller.sync_all().map(|()| 0)),
-                Self::Map(descriptor) => Found::open_as(descriptor)?.with(Disk::has_mapped).and(None),
-                Self::Open(path, flags) => caller.open(path, flags),
-                Self::Create(path) => caller.change_names(&[path], Naming::Create),
-                Self::Link(from, to) => caller.change_names(&[from, to], Naming::Link),
-                Self::Rename(from, to) => caller.change_names(&[from, to], Naming::Replace),
-                Self::Remove(path) => caller.change_names(&[path], Naming::Replace),
-                Self::Other(_) => None,
+            let result = follow().unwrap_or_else(|| (caller.perform)(None));
+            for (file, is_new) in changed.into_iter().filter(|_| result.is_ok()) {
+                file.date(caller.now, is_new);
             }
+            Some(result)
         })
+    }
+
+    /// Makes the call if it concerns a model.
+    fn follow(&self, caller: &Caller<'_>) -> Answer {
+        let find = |descriptor, if_outside: fn(RawFd)| {
+            let found = Found::open_as(descriptor);
+            if found.is_none() {
+                if_outside(descriptor);
+            }
+            found
+        };
+        match *self {
+            Self::Write { descriptor, offset, parts, flags } => {
+                caller.write(&*borrow(descriptor)?, offset, parts, flags)
+            }
+            Self::Truncate(descriptor) => caller.resize(&*borrow(descriptor)?, None),
+            Self::TruncateAt(path) | Self::TruncateEarly(path) => {
+                Found::of(&fs::metadata(path.path()).ok().filter(Metadata::is_file)?)?;
+                caller.resize(&fs::File::open(path.path()).ok()?, None)
+            }
+            Self::Allocate(descriptor, end) => caller.resize(&*borrow(descriptor)?, Some(end)),
+            Self::Sync(descriptor) => {
+                Some(caller.sync(&find(descriptor, outside::syncs)?, &WHOLE).map(|()| 0))
+            }
+            Self::SyncMemory(ref addresses) => caller.sync_memory(addresses),
+            Self::SyncAll => Some(caller.sync_all().map(|()| 0)),
+            Self::Map(descriptor) => find(descriptor, outside::maps)?.with(Disk::has_mapped).and(None),
+            Self::Open(path, flags) => caller.open(path, flags),
+            Self::Create(path) => caller.change_names(&[path], Naming::Create),
+            Self::Link(from, to) => caller.change_names(&[from, to], Naming::Link),
+            Self::Rename(from, to) => caller.change_names(&[from, to], Naming::Replace),
+            Self::Remove(path) => caller.change_names(&[path], Naming::Replace),
+            Self::Other(_) => None,
+        }
+    }
+
+    /// The files and folders to which the call may give a real time, each with whether the call creates it.
+    fn changed_files(&self) -> Vec<(Subject, bool)> {
+        let folder = |at: At<'_>| (Subject::Target(at.path().with_file_name("")), false);
+        match *self {
+            Self::Write { descriptor, .. }
+            | Self::Truncate(descriptor)
+            | Self::Allocate(descriptor, _)
+            | Self::Other(descriptor) => {
+                let file = Subject::Open(descriptor);
+                Vec::from_iter(file.metadata().is_ok_and(|it| it.is_file()).then_some((file, false)))
+            }
+            Self::Open(at, flags) if flags & (libc::O_CREAT | libc::O_TRUNC) != 0 => {
+                let file = Subject::Target(at.path());
+                if file.metadata().is_ok() { vec![(file, false)] } else { vec![(file, true), folder(at)] }
+            }
+            Self::TruncateAt(at) => vec![(Subject::Target(at.path()), false)],
+            Self::Create(at) => vec![(Subject::Entry(at.path()), true), folder(at)],
+            Self::Link(_, to) => vec![(Subject::Entry(to.path()), false), folder(to)],
+            Self::Rename(from, to) => vec![(Subject::Entry(to.path()), false), folder(from), folder(to)],
+            Self::Remove(at) => vec![folder(at)],
+            Self::Open(..)
+            | Self::TruncateEarly(_)
+            | Self::Map(_)
+            | Self::Sync(_)
+            | Self::SyncMemory(_)
+            | Self::SyncAll => Vec::new(),
+        }
     }
 
     /// Whether the call has to fail, because its node has crashed.
@@ -117,11 +183,11 @@ impl Call<'_> {
                 descriptor > libc::STDERR_FILENO && is_file() && life.fails_change()
             }
             Self::Sync(_) | Self::SyncMemory(_) | Self::SyncAll => life.fails_change(),
-            Self::Map(_) => false,
+            Self::Map(_) | Self::Other(_) | Self::TruncateEarly(_) => false,
             Self::Open(At(_, path), flags) => {
                 life.has_lost(path) || (flags & (libc::O_CREAT | libc::O_TRUNC) != 0 && life.fails_change())
             }
-            Self::Create(At(_, path)) | Self::Remove(At(_, path)) | Self::Other(At(_, path)) => {
+            Self::Create(At(_, path)) | Self::Remove(At(_, path)) | Self::TruncateAt(At(_, path)) => {
                 life.has_lost(path) || life.fails_change()
             }
             Self::Link(At(_, from), At(_, to)) | Self::Rename(At(_, from), At(_, to)) => {
@@ -150,12 +216,21 @@ struct Written<'a> {
 }
 
 impl Caller<'_> {
+    /// A thread beside the simulation has the real time.
+    fn now(&self) -> SystemTime {
+        (self.now)().unwrap_or_else(SystemTime::now)
+    }
+
     fn write(&self, mut file: &fs::File, offset: Option<u64>, parts: &[&[u8]], flags: i32) -> Answer {
         let metadata = file.metadata().ok().filter(Metadata::is_file)?;
         let flags = flags | rustix::fs::fcntl_getfl(file).ok()?.bits() as i32;
         // A file that was created unseen can wait until it is synced.
         let found =
-            if flags & libc::O_DSYNC == 0 { Found::of(&metadata) } else { Found::open_as(file.as_raw_fd()) }?;
+            if flags & libc::O_DSYNC == 0 { Found::of(&metadata) } else { Found::open_as(file.as_raw_fd()) };
+        let Some(found) = found else {
+            outside::has_opened(&metadata, flags);
+            return None;
+        };
         // On Linux, even a write with an offset appends.
         let start = match offset {
             _ if flags & libc::O_APPEND != 0 => metadata.len(),
@@ -180,7 +255,7 @@ impl Caller<'_> {
 
             let Ok(written @ 1..) = written else { return Ok(()) };
             let bytes = parts.concat();
-            disk.change(id, file, self.now, |content| content.write(start, &bytes[..written as usize]));
+            disk.change(id, file, self.now(), |content| content.write(start, &bytes[..written as usize]));
             Ok(())
         });
 
@@ -208,7 +283,7 @@ impl Caller<'_> {
             } else if result.insert((self.perform)(None)).is_ok() {
                 let len = file.metadata()?.len();
                 disk.reserve(id, reserved.unwrap_or_default());
-                disk.change(id, file, self.now, |content| content.resize(len));
+                disk.resize(id, file, self.now(), len);
             }
             Ok(())
         });
@@ -259,6 +334,7 @@ impl Caller<'_> {
     }
 
     fn sync_all(&self) -> Result<(), Errno> {
+        outside::syncs_all();
         let Some(node) = self.node else {
             // A thread of a library may sync for any node.
             each_disk(Disk::sync_all);
@@ -279,7 +355,10 @@ impl Caller<'_> {
             if !mapping.is_shared || start >= end {
                 continue;
             }
-            let Some(found) = Found::by(|_, disk| disk.find_mapped(mapping.inode)) else { continue };
+            let Some(found) = Found::by(|_, disk| disk.find_mapped(mapping.inode)) else {
+                outside::syncs_mapping(mapping.inode);
+                continue;
+            };
 
             let offset = mapping.offset + (start - mapping.addresses.start);
             if let Err(error) = self.sync(&found, &(offset..offset + (end - start))) {
@@ -291,7 +370,7 @@ impl Caller<'_> {
     }
 
     fn open(&self, path: At<'_>, flags: i32) -> Answer {
-        if flags & (libc::O_CREAT | libc::O_TRUNC | libc::O_DSYNC) == 0 {
+        if flags & (libc::O_CREAT | libc::O_TRUNC | libc::O_DSYNC | UNNAMED) == 0 {
             return None;
         }
         let created = (flags & libc::O_CREAT != 0).then(|| self.change_names(&[path], Naming::Create));
@@ -299,11 +378,15 @@ impl Caller<'_> {
 
         let file = result.ok().and_then(|descriptor| borrow(descriptor as RawFd));
         if let Some(file) = file
-            && let Some(found) = file.metadata().ok().and_then(|metadata| Found::of(&metadata))
+            && let Ok(metadata) = file.metadata()
         {
+            let Some(found) = Found::of(&metadata) else {
+                outside::has_opened(&metadata, flags);
+                return Some(result);
+            };
             found.with(|disk, id| {
                 if flags & libc::O_TRUNC != 0 {
-                    disk.change(id, &file, self.now, |content| content.resize(0));
+                    disk.resize(id, &file, self.now(), 0);
                 }
                 if flags & libc::O_DSYNC != 0 {
                     disk.has_opened_synchronously(id);
@@ -317,17 +400,34 @@ impl Caller<'_> {
     /// Does not work out what the call does, but looks at its entries before and after it.
     fn change_names(&self, paths: &[At<'_>], naming: Naming) -> Answer {
         let places: Vec<(Found, Entry)> = paths.iter().filter_map(|path| path.place()).collect();
+        let perform = || {
+            let result = (self.perform)(None)?;
+            if let [from, to] = paths {
+                to.note_departure(naming);
+                // `RENAME_EXCHANGE` moves a file the other way too.
+                if naming == Naming::Replace {
+                    from.note_departure(naming);
+                }
+            }
+            Ok(result)
+        };
         let Some((last, last_entry)) = places.last() else {
             // It may concern a node's folder as a whole.
-            let result = (self.perform)(None);
+            let result = perform();
             each_disk(Disk::check_root);
             return Some(result);
         };
-        let observe = |origin| {
+        let observe = || {
             // A file can move from one node's folder to another's.
             for of_node in places.chunk_by(|(one, _), (other, _)| one.is_on_disk_of(other)) {
                 let entries: Vec<Entry> = of_node.iter().map(|(_, entry)| entry.clone()).collect();
-                of_node[0].0.with(|disk, _| disk.observe(&entries, origin));
+                let (folder, _) = &of_node[0];
+                folder.with(|disk, _| match naming {
+                    Naming::Create => disk.observe(&entries, Origin::Created),
+                    Naming::Link | Naming::Replace => {
+                        disk.observe_move(&entries, &mut folder.files.outside())
+                    }
+                });
             }
         };
 
@@ -350,8 +450,8 @@ impl Caller<'_> {
             }
         };
         Some(announce(WriteMoment::During).and_then(|()| {
-            let result = (self.perform)(None)?;
-            observe(if naming == Naming::Create { Origin::Created } else { Origin::Outside });
+            let result = perform()?;
+            observe();
             announce(WriteMoment::After).map(|()| result)
         }))
     }
@@ -375,12 +475,25 @@ impl Caller<'_> {
 }
 
 impl At<'_> {
+    /// A path that needs no descriptor.
+    pub(super) fn path(self) -> PathBuf {
+        let Self(base, path) = self;
+        if base == libc::AT_FDCWD { Path::new(".").join(path) } else { path_of(base).join(path) }
+    }
+
+    /// Looks whether a call has brought a node's file here, out of that node's folder.
+    fn note_departure(self, naming: Naming) {
+        if let Some(file) = fs::symlink_metadata(self.path()).ok().and_then(|metadata| Found::of(&metadata))
+            && self.place().is_none_or(|(folder, _)| !folder.is_on_disk_of(&file))
+        {
+            outside::has_left(&file, naming == Naming::Link);
+        }
+    }
+
     /// The folder of a node that has this path's entry, and the entry.
     fn place(self) -> Option<(Found, Entry)> {
-        let Self(base, path) = self;
-        let name = path.file_name()?.to_owned();
-        let base = if base == libc::AT_FDCWD { ".".to_owned() } else { format!("/proc/self/fd/{base}") };
-        let metadata = fs::metadata(Path::new(&base).join(path.parent()?)).ok().filter(Metadata::is_dir)?;
+        let name = self.1.file_name()?.to_owned();
+        let metadata = fs::metadata(self.path().parent()?).ok().filter(Metadata::is_dir)?;
 
         let found = Found::of(&metadata)?;
         let folder = found.with(|_, id| Ok(id))?;

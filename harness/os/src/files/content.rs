@@ -45,8 +45,8 @@ impl Content {
         &self.visible
     }
 
-    pub(super) const fn durable_len(&self) -> u64 {
-        self.durable.len
+    pub(super) const fn durable_pages(&self) -> &Pages {
+        &self.durable
     }
 
     pub(super) fn write(&mut self, mut offset: u64, mut bytes: &[u8]) {

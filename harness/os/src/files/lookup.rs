@@ -8,6 +8,7 @@ use std::fs::{self, Metadata};
 use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{FromRawFd, RawFd};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -19,10 +20,12 @@ use super::life::Life;
 use super::names::FileId;
 use super::nodes::{Files, Node};
 
-/// The runs whose scenarios need a model of their files.
+/// The simulations of this program.
 static RUNS: Mutex<Vec<Weak<Files>>> = Mutex::new(Vec::new());
 /// How many of them have a folder.
-static FOLLOWING: AtomicUsize = AtomicUsize::new(0);
+static WITH_FOLDERS: AtomicUsize = AtomicUsize::new(0);
+/// How many need a model of their files.
+static WITH_MODELS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     /// Whether the harness itself is using files on this thread.
@@ -38,17 +41,26 @@ pub(super) struct Found {
 
 /// Keeps calls followed while it lives.
 #[derive(Debug)]
-pub(super) struct Following(());
+pub(super) struct Following(&'static AtomicUsize);
 
 /// Whether a call of this thread may need the model. All other calls skip it, and keep their speed.
+///
+/// A file may be synced before any node asks for its folder, and be moved there later. Only its plain writes do not matter then.
 #[inline]
-pub(crate) fn are_followed(life: Option<&Life>) -> bool {
-    (has_disks() || life.is_some_and(Life::is_over)) && !IS_UNFOLLOWED.get()
+pub(crate) fn are_followed(life: Option<&Life>, is_plain_write: bool) -> bool {
+    have_folders()
+        || ((have_models() && !is_plain_write) || life.is_some_and(Life::is_over)) && !IS_UNFOLLOWED.get()
+}
+
+/// Whether a call of this thread may concern the folders of a run.
+#[inline]
+pub(crate) fn have_folders() -> bool {
+    WITH_FOLDERS.load(Relaxed) > 0 && !IS_UNFOLLOWED.get()
 }
 
 #[inline]
-pub(super) fn has_disks() -> bool {
-    FOLLOWING.load(Relaxed) > 0
+pub(super) fn have_models() -> bool {
+    WITH_MODELS.load(Relaxed) > 0
 }
 
 /// Turns power cuts off, because this can make files durable unseen.
@@ -100,7 +112,7 @@ impl Found {
     pub(super) fn open_as(descriptor: RawFd) -> Option<Self> {
         let metadata = borrow(descriptor)?.metadata().ok().filter(|it| it.is_file() || it.is_dir())?;
         let found = Self::of(&metadata).or_else(|| {
-            let path = fs::read_link(format!("/proc/self/fd/{descriptor}")).ok()?;
+            let path = fs::read_link(path_of(descriptor)).ok()?;
             let is_inside =
                 |files: &Arc<Files>| files.lock().nodes.values().any(|it| path.starts_with(&it.paths[1]));
             runs().iter().any(is_inside).then(|| each_disk(Disk::observe_all))?;
@@ -139,15 +151,23 @@ impl Found {
 }
 
 impl Following {
-    pub(super) fn new() -> Self {
-        FOLLOWING.fetch_add(1, Relaxed);
-        Self(())
+    pub(super) fn for_folders() -> Self {
+        Self::counted_in(&WITH_FOLDERS)
+    }
+
+    pub(super) fn for_models() -> Self {
+        Self::counted_in(&WITH_MODELS)
+    }
+
+    fn counted_in(count: &'static AtomicUsize) -> Self {
+        count.fetch_add(1, Relaxed);
+        Self(count)
     }
 }
 
 impl Drop for Following {
     fn drop(&mut self) {
-        FOLLOWING.fetch_sub(1, Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
@@ -161,8 +181,18 @@ pub(super) fn each_disk(act: impl Fn(&mut Disk) -> io::Result<()>) {
     }
 }
 
-fn runs() -> Vec<Arc<Files>> {
+/// The runs whose scenarios need a model of their files.
+pub(super) fn runs() -> Vec<Arc<Files>> {
+    all_runs().into_iter().filter(|files| files.are_followed).collect()
+}
+
+pub(super) fn all_runs() -> Vec<Arc<Files>> {
     RUNS.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
+}
+
+/// A link to the file of a descriptor, which works even if the file has no name.
+pub(super) fn path_of(descriptor: RawFd) -> PathBuf {
+    format!("/proc/self/fd/{descriptor}").into()
 }
 
 /// The file of a descriptor that belongs to the caller.

@@ -16,6 +16,10 @@
 //! | `tree` | a copy of a folder, which can be written back |
 //! | `disk` | keeps the model of one node's folder in step with the kernel |
 //! | `nodes` | the disks of a run, their crashes, and what the report says about them |
+//! | `kept` | which disks the folder of a failed run gets |
+//! | `outside` | what is durable of a file that is moved into a node's folder |
+//! | `times` | gives files the virtual times of their nodes |
+//! | `record_locks`, `stored_inodes` | notice where a service meets a limit of the simulation |
 //! | `calls` | what each system call does to a disk |
 //! | `lookup`, `mappings` | which disk and which file a call concerns |
 //! | `life` | what the code of a node may still do after its crash |
@@ -25,24 +29,31 @@
 mod calls;
 mod content;
 mod disk;
+mod kept;
 mod life;
 mod lookup;
 mod mappings;
 mod names;
 mod nodes;
+mod outside;
 mod pages;
+mod record_locks;
+mod stored_inodes;
 mod survival;
 mod temporary;
 #[cfg(test)]
 mod tests;
+mod times;
 mod tree;
 mod writes;
 
 pub(crate) use calls::{At, Call, Caller, SlowSyncs};
 pub(crate) use life::Life;
 pub use life::has_failed_call;
-pub(crate) use lookup::{are_followed, cannot_see};
+pub(crate) use lookup::{are_followed, cannot_see, have_folders};
 pub(crate) use mappings::Mapping;
 pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
+pub(crate) use record_locks::{Access, RecordLock};
 pub use temporary::{temporary_folder, without_temporary_names};
+pub(crate) use times::{Subject, Times};
 pub use writes::{Waiting, Write, WriteCounts, Writes};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use litemap::LiteMap;
 
 // Not the lock of parking_lot, which needs thread-local values: a thread may write to a file while it ends.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use regatta_types::FileSystem;
@@ -15,9 +15,14 @@ use regatta_types::random::Random;
 use serde::{Deserialize, Serialize};
 
 use super::disk::Disk;
+use super::kept::KeptDisks;
 use super::life::Life;
 use super::lookup::{self, Following, unfollowed};
+use super::outside::Outside;
+use super::record_locks::RecordLocks;
+use super::stored_inodes;
 use super::temporary::temporary_folder;
+use super::times::Births;
 use super::tree::Tree;
 use super::writes::Writes;
 
@@ -28,9 +33,6 @@ pub const NOT_CUT: &str = "power cuts lose nothing in real files";
 const FOLDER_BYTES_MAX: u64 = 512 << 20;
 /// The size of a folder is counted again after so many bytes were written or read.
 const COUNT_EVERY_BYTES: u64 = 16 << 20;
-/// The folders of so many of the last crashes are kept for the report, as far as they fit into these bytes.
-const KEPT_MAX: usize = 8;
-const KEPT_BYTES_MAX: u64 = 256 << 20;
 /// So many of the last losses are kept for the report.
 const LOSSES_MAX: usize = 100;
 
@@ -51,7 +53,13 @@ pub struct Files {
     /// Whether the scenario needs a model of what is durable.
     pub are_followed: bool,
     pub(super) writes: Arc<Writes>,
+    /// The real time at the start of the run.
+    pub(super) begun: SystemTime,
+    /// The folder that holds the folders of all nodes, without symbolic links.
+    root: OnceLock<PathBuf>,
     state: Mutex<State>,
+    /// It may be locked while `state` is, but not the other way round.
+    outside: Mutex<Outside>,
 }
 
 #[derive(Debug, Default)]
@@ -63,9 +71,13 @@ pub(super) struct State {
     has_cut_power: bool,
     /// The nodes that had files at a crash.
     with_files: BTreeSet<String>,
-    kept: VecDeque<(String, Tree)>,
+    kept: KeptDisks,
     losses: VecDeque<String>,
-    following: Option<Following>,
+    following: Vec<Following>,
+    pub(super) births: Births,
+    pub(super) record_locks: RecordLocks,
+    /// The note on the first file that had the number of a replaced inode.
+    stored_inode: Option<String>,
 }
 
 #[derive(Debug)]
@@ -88,7 +100,7 @@ pub struct CrashedDisks {
     pub nodes_with_files: BTreeSet<String>,
     /// What power cuts have lost, as lines of the report.
     pub losses: Vec<String>,
-    /// The files that the last crashes have left.
+    /// The disks that are kept.
     folder: Option<KeptFolder>,
 }
 
@@ -103,11 +115,29 @@ struct RemovedAtEnd(PathBuf);
 impl Files {
     /// The disks of a run. A power cut loses nothing unless their calls `are_followed`.
     pub fn new(file_system: FileSystem, are_followed: bool, seed: u64, writes: Arc<Writes>) -> Arc<Self> {
-        let files = Arc::new(Self { seed, file_system, are_followed, writes, state: Mutex::default() });
-        if are_followed {
-            lookup::add_run(&files);
-        }
+        let following = Vec::from_iter(are_followed.then(Following::for_models));
+        let files = Arc::new(Self {
+            seed,
+            file_system,
+            are_followed,
+            writes,
+            begun: SystemTime::now(),
+            root: OnceLock::new(),
+            state: Mutex::new(State { following, ..State::default() }),
+            outside: Mutex::new(Outside::new()),
+        });
+        lookup::add_run(&files);
         files
+    }
+
+    /// A node has asked for a folder below this one.
+    pub fn set_root(&self, root: &Path) {
+        self.root.get_or_init(|| {
+            self.with(|state| {
+                state.following.push(Following::for_folders());
+                fs::canonicalize(root).unwrap_or_else(|_| root.to_owned())
+            })
+        });
     }
 
     /// A node has asked for its folder.
@@ -122,7 +152,6 @@ impl Files {
                 Node { paths, disk: None, crashed: None, is_left_open: false, uncounted_bytes: 0 },
             );
             if self.are_followed {
-                state.following.get_or_insert_with(Following::new);
                 let disk = Disk::mount(path).map_err(|error| state.give_up(node, &error)).ok();
                 state.nodes.entry(node.to_owned()).and_modify(|it| it.disk = disk);
             }
@@ -153,6 +182,34 @@ impl Files {
         });
     }
 
+    /// If the run has more `failures` than at the last call, its folder gets the disks on which the nodes have last started.
+    pub fn note_failures(&self, failures: impl FnOnce() -> usize) {
+        if self.with(|state| !state.kept.is_empty()) {
+            let failures = failures();
+            self.with(|state| state.kept.note_failures(failures));
+        }
+    }
+
+    /// The run is cut short, so its folder gets the files as they are now.
+    pub fn keep_present_disks(&self) {
+        self.with(|State { nodes, kept, notes, .. }| {
+            for (node, it) in nodes.iter() {
+                match Disk::mount(&it.paths[0]).map(|disk| disk.tree()) {
+                    Ok(tree) if tree.has_files() => kept.add(node, "end".to_owned(), tree),
+                    Ok(_) => {}
+                    Err(error) => {
+                        _ = notes.insert(format!("the last files of `{node}` could not be kept: {error}"))
+                    }
+                }
+            }
+        });
+    }
+
+    /// A node has ended before the run, and its destructors have run.
+    pub fn end_node(&self, node: &str) {
+        self.with(|state| state.record_locks.end_node(node));
+    }
+
     /// Whether a node has crashed, and its folder is still the old one.
     pub fn has_crashed(&self, node: &str) -> bool {
         self.with(|state| state.nodes.get(node).is_some_and(|it| it.crashed.is_some()))
@@ -162,12 +219,9 @@ impl Files {
     pub fn install(&self, node: &str, life: &Life) {
         self.with(|state| {
             let Some(it) = state.nodes.get_mut(node) else { return };
-            let Some((mut disk, is_followed)) = it.crashed.take() else { return };
+            let Some((disk, is_followed)) = it.crashed.take() else { return };
             life.lose_folder(it.paths.clone());
-            match disk.install() {
-                Ok(()) => it.disk = is_followed.then_some(disk),
-                Err(error) => state.note_failed_copy(node, &error),
-            }
+            state.install(node, disk, is_followed);
         });
     }
 
@@ -178,12 +232,13 @@ impl Files {
 
     /// Gives the files that were [left open](Self::leave_open) new inodes, on which the next start finds no lock.
     pub fn renew(&self, node: &str) {
+        self.end_node(node);
         self.with(|state| {
             let Some(it) = state.nodes.get_mut(node).filter(|it| it.is_left_open) else { return };
             it.is_left_open = false;
             let is_followed = it.disk.is_some();
-            match it.take_disk().and_then(|mut disk| disk.install().map(|()| disk)) {
-                Ok(disk) => it.disk = is_followed.then_some(disk),
+            match it.take_disk() {
+                Ok(disk) => state.install(node, disk, is_followed),
                 Err(error) => state.note_failed_copy(node, &error),
             }
         });
@@ -192,7 +247,7 @@ impl Files {
     /// What limits the worth of the run, each as a sentence.
     pub fn notes(&self, has_simulated_files: bool) -> Vec<String> {
         self.with(|state| {
-            let mut notes = Vec::from_iter(state.notes.iter().cloned());
+            let mut notes = Vec::from_iter(state.notes.iter().chain(&state.record_locks.held_twice).cloned());
             if state.nodes_with_files().is_empty() {
                 let note = "no node had a file in `Setup::data_path` or `data_folder`, so a power cut was only a crash";
                 notes.extend((state.has_cut_power && !has_simulated_files).then(|| note.to_owned()));
@@ -203,6 +258,11 @@ impl Files {
             }
             notes
         })
+    }
+
+    /// The limits of the simulation that may be the cause if the run has failed, each as a sentence.
+    pub fn likely_causes(&self) -> Vec<String> {
+        self.with(|state| state.record_locks.left_behind.iter().chain(&state.stored_inode).cloned().collect())
     }
 
     /// Whether a power cut has lost anything, if one has struck a run with real files.
@@ -219,7 +279,7 @@ impl Files {
             let mut losses = Vec::from_iter(state.losses.iter().cloned());
             let write = || -> io::Result<KeptFolder> {
                 let folder = temporary_folder()?;
-                state.kept.iter().try_for_each(|(name, tree)| tree.write(&folder.path().join(name)))?;
+                state.kept.write(folder.path())?;
                 Ok(folder.keep().into())
             };
             let folder = (!state.kept.is_empty()).then(write).transpose().unwrap_or_else(|error| {
@@ -233,11 +293,21 @@ impl Files {
     /// Frees the models at the end of the run.
     pub fn clear(&self) {
         self.with(|state| *state = State::default());
+        *self.outside() = Outside::new();
     }
 
     /// Acts on the state. The calls that this thread makes meanwhile are the harness's own.
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         unfollowed(|| act(&mut self.lock()))
+    }
+
+    /// The rest of a path without symbolic links, if that is in the folders of this run.
+    pub(super) fn within_folders<'a>(&self, path: &'a Path) -> Option<&'a Path> {
+        path.strip_prefix(self.root.get()?).ok()
+    }
+
+    pub(super) fn outside(&self) -> MutexGuard<'_, Outside> {
+        self.outside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
@@ -274,6 +344,19 @@ impl State {
         }
     }
 
+    /// Makes a node's real folder anew from its model.
+    fn install(&mut self, node: &str, mut disk: Disk, is_followed: bool) {
+        let old = disk.identities();
+        if let Err(error) = disk.install() {
+            return self.note_failed_copy(node, &error);
+        }
+        self.births.pass_on(&old, &disk.identities());
+        if self.stored_inode.is_none() {
+            self.stored_inode = stored_inodes::note(node, &disk.tree(), &old);
+        }
+        self.nodes.entry(node.to_owned()).and_modify(|it| it.disk = is_followed.then_some(disk));
+    }
+
     fn note_failed_copy(&mut self, node: &str, error: &io::Error) {
         self.notes.insert(format!(
             "{NOT_CUT} of `{node}`, and its destructors may have written, because its folder could not be copied: {error}"
@@ -290,14 +373,7 @@ impl State {
 
         if before.has_files() || left.has_files() {
             self.with_files.insert(node.to_owned());
-            // A node can crash twice within a millisecond.
-            let name = format!("{node}@{at_s:.3}s");
-            self.kept.retain(|(other, _)| *other != name);
-            self.kept.push_back((name, left));
-        }
-        let bytes = |kept: &VecDeque<(String, Tree)>| kept.iter().map(|(_, tree)| tree.bytes()).sum::<u64>();
-        while self.kept.len() > KEPT_MAX || bytes(&self.kept) > KEPT_BYTES_MAX {
-            self.kept.pop_front();
+            self.kept.add(node, format!("{at_s:.3}s"), left);
         }
     }
 
@@ -309,7 +385,7 @@ impl State {
 }
 
 impl CrashedDisks {
-    /// Copies the files that the last crashes have left to a path that is free, if there are any.
+    /// Copies the disks that are kept to a path that is free, if there are any.
     pub fn copy_to(&self, path: &Path) -> io::Result<()> {
         self.folder.iter().try_for_each(|folder| Disk::mount(&folder.0.0)?.tree().write(path))
     }

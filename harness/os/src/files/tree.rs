@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use regatta_text::{name_text, plural};
-use rustix::fs::{XattrFlags, lgetxattr, llistxattr, lsetxattr};
+use rustix::fs::{AtFlags, XattrFlags, lgetxattr, llistxattr, lsetxattr};
 
 use super::names::FileId;
 use super::pages::{PAGE, Pages, SECTOR, sectors};
+use super::times::set_modified;
 
 /// By the path within the folder. A folder comes before its entries, and the first path is empty.
 #[derive(Debug, Clone, Default)]
@@ -59,7 +60,12 @@ impl Tree {
                 }
             }
         }
-        Ok(())
+
+        // Each new entry has changed the time of its folder.
+        let mut undated = self.0.iter().filter(|(_, item)| !matches!(item.body, Body::Regular(_)));
+        undated.try_for_each(|(path, item)| {
+            set_modified(&folder.join(path), item.modified, AtFlags::SYMLINK_NOFOLLOW)
+        })
     }
 
     /// Whether the folder has anything but folders.

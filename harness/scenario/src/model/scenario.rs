@@ -66,6 +66,8 @@ pub struct Scenario {
     pub entity_shortcuts: bool,
     /// The longest time of most syncs of a simulated disk; from 1 ms to 10 s.
     pub disk_latency: Duration,
+    /// Whether the first syncs of a node with threads take no time at its first start in `sim`.
+    pub instant_first_start: bool,
     /// The faults of a disk that `explore` may add.
     pub disk_faults: Vec<DiskFault>,
     /// What a power cut must leave of real files.

@@ -93,6 +93,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .duration("disk_latency")
             .about("The longest time of most syncs of the disk in `sim`, from 1ms to 10s.")
             .or(DISK_LATENCY_DEFAULT),
+        instant_first_start: f
+            .flag("instant_first_start")
+            .about("Whether the first syncs of a node with threads take no time at its first start in `sim`.")
+            .or(false),
         disk_faults: f
             .words("disk_faults")
             .about("The faults of a disk that `explore` may add.")

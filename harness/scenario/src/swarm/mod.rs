@@ -232,6 +232,7 @@ impl Swarm {
         storm.add_to(tree, &first_nodes);
         if has_cuts {
             growth::add_cuts(tree, &self.aims, &mut random);
+            growth::spare_first_start(tree, &self.nodes);
         }
         if self.is_simulated && self.has_entities {
             timing::draw_shortcuts(tree, &mut random);

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use regatta_node::behaviour::Behaviours;
 use regatta_node::instrument::quieten_panics;
-use regatta_os::files::has_failed_call;
 use regatta_os::platform;
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, Words, load_stored};
@@ -20,8 +19,8 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Signal, getpid, getppid, kill_process};
 use tokio::sync::watch;
 
-use super::messages::{Order, Played};
-use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
+use super::messages::{Order, Played, Reply};
+use super::{SOCKET_VARIABLE, ending};
 use crate::run::session::{Breakpoint, RunOptions, command};
 use crate::run::verdict::RunReport;
 
@@ -52,7 +51,7 @@ pub(in crate::run) fn simulate_if_asked(behaviours: &Behaviours, play: Play) -> 
 }
 
 fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()> {
-    let mut socket = UnixStream::from(inherited(socket)?);
+    let socket = UnixStream::from(inherited(socket)?);
     let mut line = String::new();
     BufReader::new(&socket).read_line(&mut line)?;
     let order: Order = serde_json::from_str(&line)?;
@@ -84,30 +83,19 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
         quieten_panics();
     }
 
-    excuse_ends_after_crashes();
-    let played = Played::of(play(Arc::new(scenario), &options));
-    socket.write_all((serde_json::to_string(&played)? + "\n").as_bytes())?;
+    let for_rescue = socket.try_clone()?;
+    // Without a reply, the parent still reports how the process has ended.
+    ending::watch(move |report| _ = send(for_rescue, Reply::Rescued(Played::of(report))))?;
+    send(socket, Reply::Finished(Played::of(play(Arc::new(scenario), &options))))
+}
+
+fn send(mut socket: UnixStream, reply: Reply) -> io::Result<()> {
+    socket.write_all((serde_json::to_string(&reply)? + "\n").as_bytes())?;
     // The parent now owns the temporary folder that the result names.
-    std::mem::forget(played);
+    std::mem::forget(reply);
     // macOS may refuse this after the parent has closed its half. The end of this process closes the socket too.
     let _closed = socket.shutdown(Shutdown::Write);
     Ok(())
-}
-
-/// The code of a crashed node gets errors from its files. A service that then aborts or exits has done nothing wrong.
-fn excuse_ends_after_crashes() {
-    extern "C" fn at_end() {
-        if has_failed_call() {
-            // SAFETY: it may be called at any time.
-            unsafe { libc::_exit(ENDED_AFTER_CRASH) }
-        }
-    }
-
-    // SAFETY: the function only reads an atomic value. If it returns, `abort` goes on to end the program.
-    unsafe {
-        libc::atexit(at_end);
-        let _refused = signal_hook_registry::register(libc::SIGABRT, || at_end());
-    }
 }
 
 /// Takes a descriptor that the parent has left open, and keeps it from further programs.

@@ -39,6 +39,15 @@ pub(super) struct Order {
     pub(super) are_panics_quiet: bool,
 }
 
+/// The one line with which the child answers.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Reply {
+    /// The run has its verdict.
+    Finished(Played),
+    /// The service is ending the process, and the run has recorded this.
+    Rescued(Played),
+}
+
 /// What a simulation adds to a report.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Played {

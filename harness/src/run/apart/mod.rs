@@ -7,13 +7,16 @@
 //! |---|---|
 //! | `parent` | starts the process, and waits for it |
 //! | `child` | is that process |
+//! | `ending` | rescues what the run has recorded if the service ends that process |
 //! | `messages` | what they say |
 
 mod child;
+mod ending;
 mod messages;
 mod parent;
 
 pub(super) use child::{prepare_thread, simulate_if_asked};
+pub(super) use ending::if_program_ends;
 pub(super) use parent::{is_possible, simulate};
 
 /// The exit code of a child whose service has ended it after an error that stood for a crash. No common program uses it.

@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 use regatta_node::instrument::are_panics_quiet;
@@ -13,7 +13,7 @@ use regatta_os::platform;
 use regatta_scenario::document::Outcome;
 use rustix::io::{FdFlags, fcntl_setfd};
 
-use super::messages::{Order, Played};
+use super::messages::{Order, Reply};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
 use crate::run::session::RunOptions;
 use crate::run::verdict::{EXITED, RunReport};
@@ -51,29 +51,48 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
     let status = child.wait()?;
 
     // A process that has died has not written the end of its line.
-    match answer.ok().filter(|answer| answer.ends_with('\n')) {
-        Some(answer) => serde_json::from_str::<Played>(&answer)?.complete(report),
+    let answer = answer.ok().filter(|answer| answer.ends_with('\n'));
+    match answer.as_deref().map(serde_json::from_str).transpose()? {
+        Some(Reply::Finished(played)) => played.complete(report),
         None if options.is_stopped() => {
             report.add(Outcome::Interrupted, "interrupted", "it had no result yet".to_owned());
         }
-        None if status.code() == Some(ENDED_AFTER_CRASH) => {
+        _ if status.code() == Some(ENDED_AFTER_CRASH) => {
             let message = "a crash has interrupted a call on a file, and the service has ended the whole program when that \
                            call failed; let it panic or return the error instead";
             report.add(Outcome::Unsupported, "world", message.to_owned());
         }
+        Some(Reply::Rescued(played)) => {
+            played.complete(report);
+            report_end(status, report);
+        }
         None => {
-            let output = if are_panics_quiet() {
-                "run it again to see what it has printed"
-            } else {
-                "what it has printed is above"
-            };
-            let message = format!("the program of the simulation has ended with {status}; {output}");
-            report.add(Outcome::Fail, EXITED, message);
-            // What it has recorded is lost, but only a run with artifacts gets the folder that `replay` needs.
-            report.artifacts = Some(Box::default());
+            report.notes.push(
+                "the program has ended before it could hand over the run's log, disks and faults".to_owned(),
+            );
+            report_end(status, report);
         }
     }
     Ok(())
+}
+
+/// Fails a run whose process has ended before the verdict.
+fn report_end(status: ExitStatus, report: &mut RunReport) {
+    let output = if are_panics_quiet() {
+        "run it again to see what it has printed"
+    } else {
+        "what it has printed is above"
+    };
+    let message = format!("the program of the simulation has ended with {status}; {output}");
+    report.add(Outcome::Fail, EXITED, message);
+    // Only a run with artifacts gets the folder that `replay` needs.
+    report.artifacts.get_or_insert_default();
+
+    if status.signal() == Some(libc::SIGSYS) && report.scenario.tests_disks() {
+        let note = "the harness follows calls on files by the signal SIGSYS, which the service has likely blocked or reset; \
+                    leave that signal alone, also in the mask of a handler, or test without faults of the disk";
+        report.notes.push(note.to_owned());
+    }
 }
 
 fn order(options: &RunOptions, report: &RunReport) -> Order {

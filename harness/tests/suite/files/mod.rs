@@ -1,13 +1,18 @@
 //! Crashes, power cuts and failing disks reach the real files of a simulated node.
 
+mod explained;
+mod programs;
 mod scripts;
 mod stores;
+mod unsynced;
 
 use std::collections::BTreeSet;
 use std::fs;
 
+pub(crate) use explained::*;
 use regatta_harness::behaviour::Behaviours;
 pub(crate) use scripts::RAW_SYNC;
+pub(crate) use unsynced::a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced;
 
 use super::conformance::under_valgrind;
 use crate::Project;
@@ -17,6 +22,8 @@ const NODE: &str = "worlds = ['sim', 'inproc']\nnode = [{ name = 'n', cluster = 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     scripts::add(behaviours);
     stores::add(behaviours);
+    programs::add(behaviours);
+    unsynced::add(behaviours);
 }
 
 /// The worst that power cuts do to a store.

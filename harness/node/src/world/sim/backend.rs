@@ -34,7 +34,7 @@ use crate::behaviour::Workers;
 use crate::fault::capture::Capture as CapturedDatagrams;
 use crate::fault::emulator::{Counts, LostPacket};
 use crate::fault::network::{Key, Network};
-use crate::history::enter;
+use crate::history::{EventKind, SERVICE_FAILED, enter};
 use crate::instrument::end_on_node;
 use crate::load::SocketCounts;
 use crate::world::agent::{Agent, NodePlatform};
@@ -90,8 +90,9 @@ impl SimBackend {
             .then(|| Random::apart(context.settings.seed, &format!("tasks of {purpose}")));
         context.shared.folders.files().inspect(|files| files.renew(&name));
         let has_threads = context.scenario.nodes[launch.index].threads;
-        let threads =
-            has_threads.then(|| sim.node_threads(&name, &context.scenario, context.settings.seed, &purpose));
+        let threads = has_threads.then(|| {
+            sim.node_threads(&name, &context.scenario, context.settings.seed, &purpose, launch.before == 0)
+        });
         let machine = sim.machines.start(&name, &sim.system, task_order, Start::new(threads.flatten()))?;
         let _inside = machine.as_deref().map(Machine::enter);
         sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(launch.index, true));
@@ -270,6 +271,17 @@ impl SimControl {
         end_on_node(&self.name, || drop(agent));
     }
 
+    /// How many of these the run has had: an error of a service, a panic, and a violation of `always!`.
+    fn kinds_of_failures(&self) -> usize {
+        let shared = &self.context.shared;
+        let errors = shared.recorder.select(
+            &|event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == SERVICE_FAILED),
+        );
+        let (panics, _) = shared.recorder.panics();
+        let violations = shared.instruments.observed.lock().findings();
+        [errors.len(), panics.len(), violations.len()].into_iter().filter(|count| *count > 0).count()
+    }
+
     /// Lets nothing leave the node from now on.
     fn disconnect(&self) {
         let SimPlatform { sim, socket, .. } = &self.platform;
@@ -374,11 +386,13 @@ impl NodeControl for SimControl {
         self.take_disks(Crash::Kill);
         self.machine.iter().for_each(|machine| machine.start.life.kill());
         self.abandon();
+        self.context.shared.folders.files().inspect(|files| files.end_node(&self.name));
         Box::pin(ready(()))
     }
 
     fn take_disks(&self, crash: Crash) {
         let shared = &self.context.shared;
+        shared.folders.files().inspect(|files| files.note_failures(|| self.kinds_of_failures()));
         shared.folders.crash(&self.name, crash, shared.recorder.now());
         if shared.folders.files().is_some_and(|files| files.has_crashed(&self.name)) {
             self.machine.iter().for_each(|machine| machine.start.life.end());

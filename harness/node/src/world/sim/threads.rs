@@ -1,6 +1,7 @@
 //! Joins the threads of the nodes to the simulation: it runs them when one is ready, and keeps their next deadline as an event.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_os::system::threads::{
@@ -14,7 +15,7 @@ use regatta_scenario::random::Random;
 
 use super::queue::{EventKey, SimEvent};
 use super::simulation::Sim;
-use crate::disk::sync_times;
+use crate::disk::{FirstSyncs, sync_times};
 use crate::history::enter_for_good;
 
 /// Gives a thread the log and the observers of the run.
@@ -63,6 +64,7 @@ impl Sim {
         scenario: &Scenario,
         seed: u64,
         purpose: &str,
+        is_first_start: bool,
     ) -> Option<NodeThreads> {
         let SimThreads { all, adopt, .. } = self.threads.get()?;
         let preemption = match scenario.task_order {
@@ -73,6 +75,8 @@ impl Sim {
         let name: Arc<str> = node.into();
         let disk = Mutex::new(Random::apart(seed, &format!("syncs of {purpose}")));
         let latency = scenario.disk_latency;
+        let first_syncs = (is_first_start && scenario.instant_first_start).then(Mutex::<FirstSyncs>::default);
+        let system = self.system.clone();
 
         Some(NodeThreads {
             threads: all.clone(),
@@ -82,7 +86,11 @@ impl Sim {
                 enter_for_good(&name);
                 adopt();
             }),
-            sync_times: Box::new(move || sync_times(latency, &mut disk.lock())),
+            sync_times: Box::new(move || {
+                let is_instant =
+                    first_syncs.as_ref().is_some_and(|first| first.lock().include(system.now_ns()));
+                if is_instant { [Duration::ZERO; 2] } else { sync_times(latency, &mut disk.lock()) }
+            }),
         })
     }
 

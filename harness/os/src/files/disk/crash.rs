@@ -7,7 +7,7 @@ use std::{fs, io};
 use regatta_types::FileSystem;
 use regatta_types::random::Random;
 
-use super::{Disk, File, Inode, ROOT, existing};
+use super::{Disk, File, Identity, ROOT, existing};
 use crate::files::content::Content;
 use crate::files::names::{Entry, FileId};
 use crate::files::survival::Survival;
@@ -84,17 +84,19 @@ impl Disk {
 
         let ids: BTreeMap<&Path, FileId> = paths.iter().map(|(path, id)| (&**path, *id)).collect();
         for (path, id) in &paths {
-            let inode = Inode::of(&fs::symlink_metadata(self.path.join(path))?);
+            let Identity { inode, born } = Identity::of(&fs::symlink_metadata(self.path.join(path))?);
             self.by_inode.insert(inode, *id);
             let file = self.file(*id);
             file.inode = inode;
+            file.born = born;
             file.links += 1;
             let place = path.parent().zip(path.file_name());
             file.entry = place.map(|(folder, name)| Entry { folder: ids[folder], name: name.to_owned() });
 
             if let Body::Regular(regular) = &mut file.body {
-                // A compared file stays so, because its time of modification is the real one.
+                // A compared file stays so until its next sync, because its time of modification may be the real one.
                 regular.mapped = None;
+                regular.may_be_mapped = false;
                 regular.is_synchronous = false;
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! After each write that it has seen, the harness sets the file's time of modification to the node's virtual time. Any other
 //! write sets the real time. So a different time shows a write by stdio, `copy_file_range` or the like, even on a kernel with a
-//! coarse clock. Such a file is *compared* from then on, as a mapped file is: each sync reads all of it.
+//! coarse clock. Such a file is *compared*: its next sync reads all of it. A mapped file is compared at each sync.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -55,7 +55,22 @@ impl Disk {
         change(&mut regular.content);
         // If this fails, the next check finds another time, and the file is compared.
         let _failed = real.set_modified(now);
-        self.file(id).modified = now;
+        self.has_dated(id, now);
+    }
+
+    /// Notes a new length that was seen.
+    pub(in crate::files) fn resize(&mut self, id: FileId, real: &fs::File, now: SystemTime, len: u64) {
+        // No comparison would find a truncation after which the file was filled again.
+        if let Some(regular) = self.regular(id).filter(|regular| regular.is_compared) {
+            regular.content.resize(len.min(regular.content.visible().len));
+        }
+        self.change(id, real, now, |content| content.resize(len));
+    }
+
+    /// The harness has set the time of a file, after a [`check`](Self::check).
+    pub(in crate::files) fn has_dated(&mut self, id: FileId, time: SystemTime) {
+        self.file(id).modified = time;
+        self.regular(id).into_iter().for_each(|regular| regular.dated = Some(time));
     }
 
     pub(in crate::files) fn reserve(&mut self, id: FileId, end: u64) {
@@ -80,6 +95,7 @@ impl Disk {
         let path = self.path.join(self.name_of(id));
         if let Some(regular) = self.regular(id).filter(|regular| regular.mapped.is_none()) {
             regular.is_compared = true;
+            regular.may_be_mapped = true;
             regular.mapped = Some(fs::File::open(path)?);
         }
         Ok(())
@@ -94,7 +110,7 @@ impl Disk {
         } else {
             regular.content.visible().len
         };
-        len > regular.content.durable_len()
+        len > regular.content.durable_pages().len
     }
 
     /// Syncs some bytes of a file, or the entries of a folder.
@@ -105,8 +121,11 @@ impl Disk {
         file_system: FileSystem,
     ) -> io::Result<()> {
         self.compare(id)?;
+        let modified = self.file(id).modified;
         if let Some(regular) = self.regular(id) {
             regular.content.sync(bytes);
+            // The model is right again, and the next unseen write will change the file's time.
+            regular.is_compared &= regular.may_be_mapped || regular.dated != Some(modified);
         } else {
             self.observe_folder(id, Origin::Created)?;
             self.names.sync_folder(id);

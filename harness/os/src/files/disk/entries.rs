@@ -117,8 +117,7 @@ impl Disk {
             Body::Special
         } else if origin == Origin::Outside {
             let content = Content::durable(Pages::read(&fs::File::open(path)?)?);
-            // It may be mapped already.
-            Body::Regular(Regular { content, is_compared: true, ..Regular::default() })
+            Body::Regular(Regular { content, is_compared: true, may_be_mapped: true, ..Regular::default() })
         } else {
             Body::Regular(Regular { is_compared: metadata.len() > 0, ..Regular::default() })
         };
@@ -128,6 +127,7 @@ impl Disk {
         let file = File {
             body,
             inode,
+            born: metadata.created().ok(),
             entry: None,
             links: 0,
             mode: metadata.mode(),

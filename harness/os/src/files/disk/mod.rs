@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `entries` | follows the names in the folders |
 //! | `data` | follows the bytes of the files, and syncs both |
+//! | `moves` | follows the files that arrive in the folder, or leave it |
 //! | `crash` | applies a crash to the model, and makes the real folder anew |
 
 mod crash;
 mod data;
 mod entries;
+mod moves;
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -32,7 +34,14 @@ const ROOT: FileId = FileId(0);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Inode {
     device: u64,
-    number: u64,
+    pub(super) number: u64,
+}
+
+/// Also tells a file from an earlier one with its inode, where the file system knows their real times of birth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Identity {
+    pub(super) inode: Inode,
+    pub(super) born: Option<SystemTime>,
 }
 
 /// Where a file comes from that the model does not know yet.
@@ -40,7 +49,7 @@ pub(super) struct Inode {
 pub(super) enum Origin {
     /// It was created in the folder, and has not been synced.
     Created,
-    /// It was moved or linked into the folder. It may have been synced before, so its content counts as durable.
+    /// It was there before, or was moved or linked into the folder. It counts as durable, unless `moves` knows better.
     Outside,
 }
 
@@ -61,6 +70,7 @@ pub(super) struct Disk {
 struct File {
     body: Body<Regular>,
     inode: Inode,
+    born: Option<SystemTime>,
     /// One of its names. The root and a removed file have none.
     entry: Option<Entry>,
     links: usize,
@@ -74,6 +84,10 @@ struct Regular {
     content: Content,
     /// Whether it may change unseen, so that `content` is right only after a comparison.
     is_compared: bool,
+    /// Whether it may be mapped. A write to a mapping need not change the file's time.
+    may_be_mapped: bool,
+    /// The last time of modification that the harness has given it.
+    dated: Option<SystemTime>,
     /// Whether it was opened with `O_SYNC` or `O_DSYNC`, so that unseen writes may be durable.
     is_synchronous: bool,
     /// Up to here, `fallocate` has given it room.
@@ -85,6 +99,12 @@ struct Regular {
 impl Inode {
     pub(super) fn of(metadata: &Metadata) -> Self {
         Self { device: metadata.dev(), number: metadata.ino() }
+    }
+}
+
+impl Identity {
+    pub(super) fn of(metadata: &Metadata) -> Self {
+        Self { inode: Inode::of(metadata), born: metadata.created().ok() }
     }
 }
 
@@ -161,6 +181,11 @@ impl Disk {
         self.by_inode.values().map(|file| pages(&self.files[file]) * PAGE).sum()
     }
 
+    /// Its files and folders, in an order that [`install`](Self::install) keeps.
+    pub(super) fn identities(&self) -> Vec<Identity> {
+        self.paths().iter().map(|(_, id)| self.files[id].identity()).collect()
+    }
+
     pub(super) fn take_read_bytes(&mut self) -> u64 {
         std::mem::take(&mut self.read_bytes)
     }
@@ -205,6 +230,10 @@ impl Disk {
 }
 
 impl File {
+    const fn identity(&self) -> Identity {
+        Identity { inode: self.inode, born: self.born }
+    }
+
     const fn regular(&self) -> Option<&Regular> {
         if let Body::Regular(regular) = &self.body { Some(regular) } else { None }
     }

@@ -1,6 +1,6 @@
 //! Turns the number and the arguments of a system call into a [`Call`], and lets the model of the disk answer it.
 
-use std::ffi::{CStr, OsStr, c_int, c_long, c_void};
+use std::ffi::{CStr, OsStr, c_char, c_int, c_long, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -11,11 +11,13 @@ use rustix::io::Errno;
 
 use super::super::posix::{self, original};
 use super::super::redefine::Answer;
-use crate::files::{At, Call, Caller, Life, SlowSyncs, are_followed, cannot_see};
-use crate::system::{real, start, threads};
+use crate::files::{
+    Access, At, Call, Caller, Life, RecordLock, SlowSyncs, are_followed, cannot_see, have_folders,
+};
+use crate::system::{SYSTEM, is_simulated, real, start, threads};
 use crate::threads::Reason;
 
-/// The calls that [`answer`] may answer, apart from `mmap`.
+/// The calls that [`answer`] may answer, apart from `mmap`, and from `copy_file_range`, which no model needs to see.
 pub(super) const FOLLOWED: &[c_long] = &[
     libc::SYS_write,
     libc::SYS_writev,
@@ -60,8 +62,9 @@ pub(in crate::system::symbols) unsafe fn answer<const N: usize>(
     given: [c_long; N],
 ) -> Answer {
     let is_ring = number == libc::SYS_io_uring_setup || number == libc::SYS_io_setup;
-    let is_followed =
-        start::with(|start| are_followed(Some(&start.life))).unwrap_or_else(|| are_followed(None));
+    let is_plain_write = [libc::SYS_write, libc::SYS_writev].contains(&number);
+    let is_followed = start::with(|start| are_followed(Some(&start.life), is_plain_write))
+        .unwrap_or_else(|| are_followed(None, is_plain_write));
 
     let mut arguments = [0; 6];
     arguments[..N].copy_from_slice(&given);
@@ -120,7 +123,8 @@ unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
                 Call::Write { descriptor, offset, parts: &parts, flags }
             }
             libc::SYS_ftruncate => Call::Truncate(descriptor),
-            libc::SYS_truncate => Call::Other(at(AT_FDCWD.into(), a)?),
+            libc::SYS_truncate => Call::TruncateAt(at(AT_FDCWD.into(), a)?),
+            libc::SYS_copy_file_range => Call::Other(c as c_int),
             // Other modes punch holes or move data. Those changes are found by comparing.
             libc::SYS_fallocate if b as c_int & !libc::FALLOC_FL_KEEP_SIZE == 0 => {
                 Call::Allocate(descriptor, u64::try_from(c.checked_add(d)?).ok()?)
@@ -168,18 +172,71 @@ unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
 }
 
 fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>) -> Answer {
-    let changes_content =
-        matches!(call, Call::Write { .. } | Call::Truncate(_) | Call::Allocate(..) | Call::Open(..));
-    // `SystemTime::now` could cost a thread its turn, in the middle of a call.
-    let now =
-        || posix::simulated(|system| SystemTime::UNIX_EPOCH + system.wall()).unwrap_or_else(SystemTime::now);
-    let now = if changes_content { now() } else { SystemTime::UNIX_EPOCH };
+    let now = &wall_clock();
     let node = posix::simulated(|system| system.node()).flatten();
 
     let slow_syncs = SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync };
     let make =
         |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, slow_syncs });
     real(|| start::with(|start| make(Some(&start.life))).unwrap_or_else(|| make(None)))
+}
+
+/// Reads the wall clock of this thread's simulation, also within [`real`]. `SystemTime::now` could cost a thread its turn, in the
+/// middle of a call.
+pub(super) fn wall_clock() -> impl Fn() -> Option<SystemTime> {
+    let is_simulated = is_simulated();
+    move || {
+        is_simulated
+            .then(|| SYSTEM.with(|slot| slot.with(|system| SystemTime::UNIX_EPOCH + system.wall())))?
+    }
+}
+
+/// `fopen` empties a file by a call that stays within glibc. So this empties the file first, where the model sees it.
+///
+/// # Safety
+/// These are arguments for `fopen`.
+pub(super) unsafe fn opens_stream(path: *const c_char, mode: *const c_char) {
+    // SAFETY: as the caller says.
+    unsafe {
+        // With `x`, the call fails if the file exists.
+        if have_folders()
+            && matches!(CStr::from_ptr(mode).to_bytes(), [b'w', rest @ ..] if !rest.contains(&b'x'))
+            && let Some(file) = at(AT_FDCWD.into(), path as c_long)
+        {
+            make(&Call::TruncateEarly(file), &|_| {
+                perform(libc::SYS_truncate, [path as c_long, 0, 0, 0, 0, 0])
+            });
+        }
+    }
+}
+
+/// Tells the run of a record lock that a node takes or releases.
+///
+/// # Safety
+/// These are arguments for `fcntl`.
+pub(in crate::system::symbols) unsafe fn note_record_lock(
+    descriptor: c_int,
+    command: c_int,
+    argument: c_long,
+) {
+    if ![libc::F_SETLK, libc::F_SETLKW].contains(&command) || !have_folders() {
+        return;
+    }
+    // SAFETY: these commands take a lock.
+    let Some(lock) = (unsafe { (argument as *const libc::flock).as_ref() }) else { return };
+    let access = match c_int::from(lock.l_type) {
+        libc::F_WRLCK => Access::Exclusive,
+        libc::F_RDLCK => Access::Shared,
+        _ => Access::Nothing,
+    };
+    // A length of zero reaches beyond the end of the file.
+    let bytes =
+        lock.l_start..if lock.l_len == 0 { i64::MAX } else { lock.l_start.saturating_add(lock.l_len) };
+    posix::simulated(|system| {
+        if let Some(node) = system.node() {
+            RecordLock { node: node.to_string(), descriptor, bytes, access }.note();
+        }
+    });
 }
 
 /// Whether a path leads to the quota of the real container. Runtimes and pools would take their number of threads from it.
@@ -231,7 +288,7 @@ unsafe fn list<'a, T>(address: c_long, count: c_long) -> Option<&'a [T]> {
 
 /// # Safety
 /// The path ends with a zero, unless it is null.
-unsafe fn at<'a>(folder: c_long, path: c_long) -> Option<At<'a>> {
+pub(super) unsafe fn at<'a>(folder: c_long, path: c_long) -> Option<At<'a>> {
     // SAFETY: as the caller says.
     let path = (path != 0).then(|| unsafe { CStr::from_ptr(path as *const _) })?;
     Some(At(folder as c_int, Path::new(OsStr::from_bytes(path.to_bytes()))))

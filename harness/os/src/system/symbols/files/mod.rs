@@ -5,17 +5,19 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `decode` | turns the number and the arguments of a system call into a [`Call`](crate::files::Call) |
+//! | `status` | answers `stat` with virtual times |
 //! | `trap` | catches the system calls that bypass glibc |
 
 mod decode;
+mod status;
 mod trap;
 
 use std::ffi::{c_char, c_int, c_long, c_uint, c_void};
 
-use libc::{AT_FDCWD, iovec, mode_t, off_t};
+use libc::{AT_FDCWD, iovec, mode_t, off_t, sigset_t};
 use rustix::io::Errno;
 
-pub(super) use self::decode::answer;
+pub(super) use self::decode::{answer, note_record_lock};
 pub(in crate::system) use self::trap::follow_raw_calls;
 use super::redefine::{Answer, redefine};
 use crate::files::cannot_see;
@@ -45,6 +47,48 @@ redefine! {
     fn openat64(folder: c_int, path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
         call!(SYS_openat, folder, path, flags, mode)
     }
+    fn creat(path: *const c_char, mode: mode_t) -> c_int {
+        call!(SYS_openat, AT_FDCWD, path, libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC, mode)
+    }
+    fn creat64(path: *const c_char, mode: mode_t) -> c_int {
+        call!(SYS_openat, AT_FDCWD, path, libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC, mode)
+    }
+    fn fopen(path: *const c_char, mode: *const c_char) -> *mut c_void {
+        decode::opens_stream(path, mode);
+        None
+    }
+    fn fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void {
+        decode::opens_stream(path, mode);
+        None
+    }
+
+    fn stat(path: *const c_char, found: *mut libc::stat) -> c_int {
+        status::basic(AT_FDCWD, path, found, 0)
+    }
+    fn stat64(path: *const c_char, found: *mut libc::stat) -> c_int {
+        status::basic(AT_FDCWD, path, found, 0)
+    }
+    fn lstat(path: *const c_char, found: *mut libc::stat) -> c_int {
+        status::basic(AT_FDCWD, path, found, libc::AT_SYMLINK_NOFOLLOW)
+    }
+    fn lstat64(path: *const c_char, found: *mut libc::stat) -> c_int {
+        status::basic(AT_FDCWD, path, found, libc::AT_SYMLINK_NOFOLLOW)
+    }
+    fn fstat(number: c_int, found: *mut libc::stat) -> c_int {
+        status::of_descriptor(number, found)
+    }
+    fn fstat64(number: c_int, found: *mut libc::stat) -> c_int {
+        status::of_descriptor(number, found)
+    }
+    fn fstatat(folder: c_int, path: *const c_char, found: *mut libc::stat, flags: c_int) -> c_int {
+        status::basic(folder, path, found, flags)
+    }
+    fn fstatat64(folder: c_int, path: *const c_char, found: *mut libc::stat, flags: c_int) -> c_int {
+        status::basic(folder, path, found, flags)
+    }
+    fn statx(folder: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut libc::statx) -> c_int {
+        status::extended(folder, path, flags, mask, found)
+    }
 
     fn pwrite(number: c_int, data: *const c_void, length: usize, offset: off_t) -> isize {
         call!(SYS_pwrite64, number, data, length, offset)
@@ -64,6 +108,9 @@ redefine! {
     }
     fn pwritev64v2(number: c_int, parts: *const iovec, count: c_int, offset: off_t, flags: c_int) -> isize {
         call!(SYS_pwritev2, number, parts, count, offset, 0_i32, flags)
+    }
+    fn copy_file_range(from: c_int, from_at: *mut off_t, to: c_int, to_at: *mut off_t, length: usize, flags: c_uint) -> isize {
+        call!(SYS_copy_file_range, from, from_at.cast_const(), to, to_at.cast_const(), length, flags)
     }
 
     fn ftruncate(number: c_int, length: off_t) -> c_int {
@@ -155,6 +202,13 @@ redefine! {
             Some(Err(Errno::ISDIR)) => call!(SYS_unlinkat, AT_FDCWD, path, libc::AT_REMOVEDIR),
             answer => answer,
         }
+    }
+
+    fn pthread_sigmask(how: c_int, signals: *const sigset_t, before: *mut sigset_t) -> c_int {
+        Some(trap::mask_signals(how, signals, before).or_else(|error| Ok(error.raw_os_error() as isize)))
+    }
+    fn sigprocmask(how: c_int, signals: *const sigset_t, before: *mut sigset_t) -> c_int {
+        Some(trap::mask_signals(how, signals, before))
     }
 
     // A thread of glibc makes these calls, and uses none of the functions above.

@@ -9,7 +9,7 @@ use std::ffi::{c_int, c_long, c_void};
 use std::ops::Range;
 use std::sync::Once;
 
-use libc::{siginfo_t, sock_filter, ucontext_t};
+use libc::{siginfo_t, sigset_t, sock_filter, ucontext_t};
 use rustix::io::Errno;
 
 use super::decode::{FOLLOWED, answer, perform};
@@ -28,17 +28,47 @@ const ADDRESS_LOW: u32 = 8;
 const ADDRESS_HIGH: u32 = 12;
 const FOURTH_ARGUMENT: u32 = 40;
 
+static HANDLERS: Once = Once::new();
+
 thread_local! {
     static HAS_TRAPPED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Traps the raw calls of this thread and of the threads that it starts. Where that is impossible, power cuts are turned off.
 pub(in crate::system) fn follow_raw_calls() {
-    static HANDLERS: Once = Once::new();
     HANDLERS.call_once(install_handlers);
 
     if !install_filter() {
         cannot_see("system calls that bypass glibc: it has no seccomp filter here, as under Valgrind");
+    }
+}
+
+/// Answers `sigprocmask`, but leaves `SIGSYS` open once calls are trapped: a trapped call with that signal blocked kills the program.
+///
+/// This asks the kernel itself, because signal handlers and the children of `clone` must not look the original up.
+///
+/// # Safety
+/// These are arguments for `sigprocmask`.
+pub(super) unsafe fn mask_signals(
+    how: c_int,
+    signals: *const sigset_t,
+    before: *mut sigset_t,
+) -> Result<isize, Errno> {
+    let bit = |signal: c_int| 1_u64 << (signal - 1);
+    // glibc keeps these two open for its threads (nptl(7)).
+    let mut open = bit(32) | bit(33);
+    if HANDLERS.is_completed() && how != libc::SIG_UNBLOCK {
+        open |= bit(libc::SIGSYS);
+    }
+
+    // SAFETY: as the caller says. The kernel's set is the first word of glibc's.
+    unsafe {
+        let rest = signals.cast::<u64>().as_ref().map(|signals| signals & !open);
+        let rest = rest.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
+        raw_call(
+            libc::SYS_rt_sigprocmask,
+            [how.into(), rest as c_long, before as c_long, size_of::<u64>() as c_long, 0, 0],
+        )
     }
 }
 

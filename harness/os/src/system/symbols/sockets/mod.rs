@@ -154,9 +154,11 @@ redefine! {
     }
     // The next three originals have variable arguments, which Linux passes like these.
     fn fcntl(number: c_int, command: c_int, argument: c_long) -> c_int {
+        files::note_record_lock(number, command, argument);
         in_simulation(|call| call.duplicate(number, command, argument as c_int))
     }
     fn fcntl64(number: c_int, command: c_int, argument: c_long) -> c_int {
+        files::note_record_lock(number, command, argument);
         in_simulation(|call| call.duplicate(number, command, argument as c_int))
     }
 

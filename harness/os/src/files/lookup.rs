@@ -48,8 +48,8 @@ pub(super) struct Following(&'static AtomicUsize);
 /// A file may be synced before any node asks for its folder, and be moved there later. Only its plain writes do not matter then.
 #[inline]
 pub(crate) fn are_followed(life: Option<&Life>, is_plain_write: bool) -> bool {
-    have_folders()
-        || ((have_models() && !is_plain_write) || life.is_some_and(Life::is_over)) && !IS_UNFOLLOWED.get()
+    let is_needed = (have_models() && !is_plain_write) || life.is_some_and(Life::is_over);
+    have_folders() || (is_needed && !IS_UNFOLLOWED.get())
 }
 
 /// Whether a call of this thread may concern the folders of a run.

@@ -43,6 +43,8 @@ fn numbers_in(bytes: &[u8]) -> impl Iterator<Item = u64> {
     let decimal = bytes
         .split(|byte| !byte.is_ascii_digit())
         .filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok());
-    let words = bytes.windows(size_of::<u64>()).filter_map(|word| word.try_into().ok());
+    // At other offsets, small numbers would look like large ones.
+    let words =
+        bytes.windows(size_of::<u64>()).step_by(size_of::<u32>()).filter_map(|word| word.try_into().ok());
     decimal.chain(words.flat_map(|word| [u64::from_le_bytes(word), u64::from_be_bytes(word)]))
 }

@@ -38,6 +38,11 @@ impl Preemption {
         Self { wake_chance: 0.5, place_share: 0.0, starve_chance: 0.0, paid_at_ns: 0, starves_until_ns: 0 }
     }
 
+    /// Lets no thread starve before this time.
+    pub const fn starve_from(&mut self, time_ns: u64) {
+        self.starves_until_ns = time_ns;
+    }
+
     /// They are also preempted in instrumented code, and they starve.
     pub fn seeded(mut random: Random) -> Self {
         let mut one_of = |all: &[f64]| all[random.below(all.len() as u64) as usize];

@@ -72,9 +72,9 @@ fn write_in_all_ways(setup: &Setup) -> io::Result<()> {
 
         let draft = setup.shared_path().join(format!("{way}-{}", setup.starts_before()));
         if ARRIVALS.contains(&way) {
-            arrive(way, &draft, &path, syncs)?
+            arrive(way, &draft, &path, syncs)?;
         } else {
-            refill(way, &draft, &path, syncs)?
+            refill(way, &draft, &path, syncs)?;
         }
     }
     File::open(data)?.sync_all()
@@ -141,9 +141,9 @@ fn refill(way: &str, source: &Path, path: &Path, syncs: bool) -> io::Result<()> 
             File::options().append(true).open(path)?.write_all(NEW.as_bytes())?;
         }
         "fopen" => write_with_stdio(path)?,
-        // SAFETY: the name ends with a zero, and nothing else owns the new descriptor.
         "creat" => {
-            unsafe { File::from_raw_fd(libc::creat(name.as_ptr(), 0o600)) }.write_all(NEW.as_bytes())?
+            // SAFETY: the name ends with a zero, and nothing else owns the new descriptor.
+            unsafe { File::from_raw_fd(libc::creat(name.as_ptr(), 0o600)) }.write_all(NEW.as_bytes())?;
         }
         _ => fs::write(path, NEW)?,
     }

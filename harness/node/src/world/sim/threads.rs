@@ -67,7 +67,7 @@ impl Sim {
         is_first_start: bool,
     ) -> Option<NodeThreads> {
         let SimThreads { all, adopt, .. } = self.threads.get()?;
-        let preemption = match scenario.task_order {
+        let mut preemption = match scenario.task_order {
             TaskOrder::Seeded => Preemption::seeded(Random::apart(seed, &format!("threads of {purpose}"))),
             _ => Preemption::at_wakes(),
         };
@@ -76,6 +76,10 @@ impl Sim {
         let disk = Mutex::new(Random::apart(seed, &format!("syncs of {purpose}")));
         let latency = scenario.disk_latency;
         let first_syncs = (is_first_start && scenario.instant_first_start).then(Mutex::<FirstSyncs>::default);
+        if first_syncs.is_some() {
+            // A thread that starves would create its files late.
+            preemption.starve_from(self.now_ns() + FirstSyncs::WITHIN_NS);
+        }
         let system = self.system.clone();
 
         Some(NodeThreads {

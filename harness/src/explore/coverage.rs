@@ -6,46 +6,78 @@ use regatta_node::history::masked;
 use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
+use regatta_scenario::swarm::ANSWERS_AGAIN;
 use regatta_text::plural;
 
 use super::source::Source;
-use crate::run::{RunReport, Skip};
+use crate::run::{RunReport, Skip, Undone, finding_about};
 
 /// The most expectations of one source that are counted. Only a generator that invents ids can have more.
 const CHECKS_MAX: usize = 10_000;
 
 /// What the runs of one source have judged.
-#[derive(Default, Clone)]
+#[derive(Default)]
 pub(super) struct Coverage {
+    is_of_generator: bool,
+    runs_with_faults: u64,
     /// By the id of the expectation.
     checks: BTreeMap<String, Counts>,
     has_added_faults: bool,
-    /// The notes that all passing runs have had, apart from their numbers.
+    /// In how many runs a `run` step has not succeeded, by its name and the reason.
+    undone: BTreeMap<(String, Undone), u64>,
+    /// The notes and warnings that all passing runs have had, apart from their numbers.
     notes: Option<Vec<String>>,
     /// The first note of any run that says why power cuts were turned off.
     not_cut: Option<String>,
 }
 
-#[derive(Default, Clone)]
+#[derive(Default)]
 struct Counts {
     judged: u64,
+    judged_with_faults: u64,
+    /// Whether a run with faults had this expectation.
+    met_faults: bool,
     skipped: BTreeMap<Skip, u64>,
     /// Whether a run with added faults had this expectation.
     met_added_faults: bool,
 }
 
 impl Coverage {
+    pub(super) fn of(source: &Source) -> Self {
+        Self { is_of_generator: source.is_generator(), ..Self::default() }
+    }
+
     pub(super) fn add(&mut self, report: &RunReport, has_added_faults: bool) {
         self.has_added_faults |= has_added_faults;
+        let has_struck = !report.timeline.faults.is_empty() || !report.fault_points.is_empty();
+        let has_faults = has_struck && (has_added_faults || self.is_of_generator);
+        self.runs_with_faults += u64::from(has_faults);
+
         for expectation in &report.scenario.expectations {
             if self.checks.len() == CHECKS_MAX && !self.checks.contains_key(&expectation.id) {
                 continue;
             }
             let counts = self.checks.entry(expectation.id.clone()).or_default();
             counts.met_added_faults |= has_added_faults;
-            match report.skipped(expectation) {
-                Some((skip, _)) => *counts.skipped.entry(skip).or_default() += 1,
-                None => counts.judged += 1,
+            counts.met_faults |= has_faults;
+
+            // A check whose failure is blamed on a known bug says nothing about other bugs.
+            let failure = finding_about(report, &expectation.id).zip(report.known.as_ref());
+            let is_excused =
+                failure.is_some_and(|(failure, known)| known.consequences.contains(&failure.what));
+            match report.skipped(expectation).map(|(skip, _)| skip).or(is_excused.then_some(Skip::NoVerdict))
+            {
+                Some(skip) => *counts.skipped.entry(skip).or_default() += 1,
+                None => {
+                    counts.judged += 1;
+                    counts.judged_with_faults += u64::from(has_faults);
+                }
+            }
+        }
+
+        for key in report.undone_commands() {
+            if self.undone.len() < CHECKS_MAX || self.undone.contains_key(&key) {
+                *self.undone.entry(key).or_default() += 1;
             }
         }
 
@@ -54,14 +86,16 @@ impl Coverage {
         }
         if report.outcome == Outcome::Pass {
             let is_own = |note: &&String| !note.starts_with(NOT_CUT);
-            let own = report.notes.iter().filter(is_own);
-            let common = self.notes.get_or_insert_with(|| own.cloned().collect());
-            common.retain(|known| report.notes.iter().any(|note| masked(note) == masked(known)));
+            let own = || report.notes.iter().chain(&report.warnings).filter(is_own);
+            let common = self.notes.get_or_insert_with(|| own().cloned().collect());
+            common.retain(|known| own().any(|note| masked(note) == masked(known)));
         }
     }
 
     /// Writes what was not judged into the document.
     pub(super) fn report(&self, source: &Source, shown: &mut explore::Source) {
+        self.report_counts(source, shown);
+
         let mut omissions = source.snapshots();
         if let Some((file, rehearsal)) = source.rehearsed() {
             omissions.extend(rehearsal.omissions(file));
@@ -92,7 +126,31 @@ impl Coverage {
             UnjudgedCheck::new(id, reason, judged)
         };
         shown.unjudged_checks = omissions.into_iter().map(check).collect();
+        for ((step, why), runs) in &self.undone {
+            let tolerated = shown.tolerated_steps.entry(step.clone()).or_default();
+            match why {
+                Undone::Failed => tolerated.failed = *runs,
+                Undone::NotReached => tolerated.not_reached = *runs,
+            }
+        }
         shown.notes = self.notes.clone().unwrap_or_default();
         shown.notes.extend(self.not_cut.clone().or_else(|| source.untested_files()));
+    }
+
+    /// Writes how often each check was judged, and which checks the search needs.
+    fn report_counts(&self, source: &Source, shown: &mut explore::Source) {
+        shown.runs_with_faults = self.runs_with_faults;
+        for id in source.checks_under_faults() {
+            shown.checks.entry(id.to_owned()).or_default().is_required = self.runs_with_faults > 0;
+        }
+        for (id, counts) in &self.checks {
+            let runs = shown.checks.entry(id.clone()).or_default();
+            runs.total = counts.judged;
+            runs.with_faults = counts.judged_with_faults;
+
+            // An added check need not apply to the file. But no `run` step may switch off the check for recovery.
+            let is_hindered = id == ANSWERS_AGAIN && counts.skipped.contains_key(&Skip::FailedStep);
+            runs.is_required |= counts.met_faults && (self.is_of_generator || is_hindered);
+        }
     }
 }

@@ -9,8 +9,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 
 use parking_lot::Mutex;
-use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Extent, Phase};
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, World};
@@ -18,10 +18,10 @@ use regatta_text::{files, name_text, plural};
 
 use super::TICK;
 use super::source::read;
-use super::tally::{Example, Tally, failure};
+use super::tally::{Example, Tally, describe, failure};
 use crate::report::{commands, entities, folder};
-use crate::run::{DIGEST, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
-use crate::shrink::{self, Ended, Size, gist};
+use crate::run::{DIGEST, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN, Signature};
+use crate::shrink::{self, Ended, ShrinkError, Size};
 
 /// The folder of the files, beside those of runs.
 const FINDINGS: &str = "findings";
@@ -131,7 +131,8 @@ impl Case<'_> {
     }
 
     fn write_and_run(&mut self, root: &Path, shrinks: bool) -> Result<(), String> {
-        let whole = draft(&self.example.scenario, self.example.seed);
+        // Shrinking may leave a check nothing to judge once the bug is fixed.
+        let whole = draft(&self.example.scenario, self.example.seed).tolerating(Tolerance::MissingEvidence);
         self.discovery.before = Some(extent(Size::of(&whole)));
         // First the whole file, so that it is there even if the command is killed.
         let mut scenario = self.write(&whole.about(&self.about()).text())?;
@@ -154,9 +155,12 @@ impl Case<'_> {
         if job.world != World::Sim {
             report = self.count_returns(report, || job.run(&options));
         }
-        match failure(&report) {
-            Some(finding) => self.discovery.finding = finding.clone(),
+        match report.findings.iter().find(|finding| self.is_same(finding)) {
+            Some(finding) => describe(&mut self.discovery, finding, &report),
             None if self.options.is_stopped() => return Ok(()),
+            None if failure(&report).is_some() => {
+                return Err("the file fails in another way; look for nondeterminism with --twice".to_owned());
+            }
             None => {
                 return Err("the file does not fail again; look for nondeterminism with --twice".to_owned());
             }
@@ -168,9 +172,14 @@ impl Case<'_> {
         Ok(())
     }
 
+    /// Whether the finding of another run shows this bug.
+    fn is_same(&self, finding: &Finding) -> bool {
+        let own = &self.discovery.finding;
+        if own.what == DIGEST { finding.what == DIGEST } else { Signature::of(finding) == Signature::of(own) }
+    }
+
     /// Notes how often a file in real time has the finding again, beginning with the run `first`. Returns a run that has it.
     fn count_returns(&mut self, first: RunReport, run: impl Fn() -> RunReport) -> RunReport {
-        let wanted = gist(&self.discovery.finding);
         let further = (1..REPEATS).take_while(|_| !self.options.is_stopped()).map(|_| run());
         let (mut runs, mut returns, mut kept) = (0, 0, self.example.report.clone());
         // Its source has none of the added faults.
@@ -180,7 +189,7 @@ impl Case<'_> {
             [first.clone()].into_iter().chain(further).filter(|it| it.outcome != Outcome::Interrupted)
         {
             runs += 1;
-            if report.findings.iter().any(|finding| gist(finding) == wanted) {
+            if report.findings.iter().any(|finding| self.is_same(finding)) {
                 returns += 1;
                 kept = Some(report);
             }
@@ -201,6 +210,9 @@ impl Case<'_> {
                 (self.tell)(&self.discovery);
             }
         });
+        // In real time, the first run of the file may meet another bug.
+        let shrunk = shrunk
+            .and_then(|it| if self.is_same(&it.finding) { Ok(it) } else { Err(ShrinkError::Unrepeatable) });
         let shrunk = match shrunk {
             Ok(shrunk) => shrunk,
             Err(error) => {

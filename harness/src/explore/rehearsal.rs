@@ -66,7 +66,7 @@ impl Rehearsal {
             let job = Job { scenario, world: file.searched_in(), seed, twice: false };
             Some(job.run(&RunOptions { explain: true, ..options.clone() }))
         };
-        let has_failed = |report: &RunReport| report.failure().is_some();
+        let has_failed = |report: &RunReport| report.failure().is_some() && !report.is_known();
 
         let first_text = self.swarm.rehearsal();
         let first = run(&first_text)?;

@@ -141,6 +141,17 @@ impl Source {
         Some((scenario, rehearsal.get()?))
     }
 
+    /// The ids of the file's own expectations that must hold under some of the faults that its seeds add.
+    pub(super) fn checks_under_faults(&self) -> Vec<&str> {
+        let Kind::File { scenario, families, rehearsal } = &self.kind else { return Vec::new() };
+        let own = scenario.expectations.iter().map(|it| it.id.as_str());
+        own.filter(|id| rehearsal.get().is_some_and(|it| it.swarm.must_hold(id, families))).collect()
+    }
+
+    pub(super) const fn is_generator(&self) -> bool {
+        matches!(self.kind, Kind::Generator(_))
+    }
+
     /// Says that the service has real files, if its seeds add no power cuts.
     pub(super) fn untested_files(&self) -> Option<String> {
         let Kind::File { scenario, families, rehearsal } = &self.kind else { return None };

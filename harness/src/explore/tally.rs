@@ -10,9 +10,9 @@ use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
 
 use super::coverage::Coverage;
+use super::known;
 use super::source::Source;
-use crate::run::{DIGEST, RunReport, STANDSTILL, declared_situations};
-use crate::shrink::gist;
+use crate::run::{DIGEST, RunReport, STANDSTILL, Signature, Undone, declared_situations, line_to_set_aside};
 
 /// The most findings that are told apart. Runs with others are only counted.
 const FINDINGS_MAX: usize = 100;
@@ -20,6 +20,9 @@ const FINDINGS_MAX: usize = 100;
 const SEEDS_MAX: usize = 10;
 /// The most situations, and the most reasons for runs that were not judged.
 const NAMES_MAX: usize = 10_000;
+
+/// What the finding of a call is about that the simulator does not model.
+const LIMIT: &str = "a limit of the harness";
 
 /// One seed with one source.
 pub(super) struct Trial {
@@ -74,16 +77,17 @@ pub(super) struct Example {
 struct Group {
     /// The source, if the finding means something only in its file.
     source: Option<usize>,
-    gist: String,
+    /// `None` for all runs that did not repeat.
+    signature: Option<Signature>,
 }
 
 impl Group {
     fn of(finding: &Finding, source: usize) -> Self {
         match finding.what.as_str() {
-            DIGEST => Self { source: None, gist: DIGEST.to_owned() },
+            DIGEST => Self { source: None, signature: None },
             what => Self {
                 source: (what.starts_with("step ") || what == "timeout").then_some(source),
-                gist: gist(finding),
+                signature: Some(Signature::of(finding)),
             },
         }
     }
@@ -102,7 +106,7 @@ impl Tally {
         let left_out = library_situations();
         let situations = declared_situations().into_iter().filter(|it| !left_out.contains(it.name));
         document.situations.extend(situations.map(|it| (it.name.to_owned(), 0)));
-        let coverage = vec![Coverage::default(); sources.len()];
+        let coverage = sources.iter().map(Coverage::of).collect();
         Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new(), coverage, left_out }
     }
 
@@ -142,11 +146,16 @@ impl Tally {
             add(&mut document.fault_points, name, *count);
         }
 
+        known::count(&mut document.sources[source].known, &report);
+
         let failure = failure(&report);
-        let is_unjudged = failure.is_none() && report.outcome != Outcome::Pass;
+        let limit = report.findings.iter().find(|finding| finding.what == LIMIT);
+        let is_known = report.is_known() && limit.is_none();
+        let is_unjudged = failure.is_none() && report.outcome != Outcome::Pass && !is_known;
         let count = |runs: &mut Runs| {
             runs.total += 1;
             runs.failed += u64::from(failure.is_some());
+            runs.known += u64::from(is_known);
             runs.unjudged += u64::from(is_unjudged);
             runs.partly_judged += u64::from(report.outcome == Outcome::Pass && report.is_partly_judged);
             runs.repeated += u64::from(twice && report.findings.iter().all(|it| it.what == DIGEST));
@@ -156,7 +165,9 @@ impl Tally {
 
         if let Some(finding) = failure {
             self.add_finding(finding, source, seed, &report);
-        } else if let Some(Finding { what, message, .. }) = report.findings.first() {
+        } else if let Some(limit) = limit {
+            self.add_limit(limit, source, seed, &report);
+        } else if let Some(Finding { what, message, .. }) = report.new_findings().first() {
             let reason = format!("{what}: {}", message.lines().next().unwrap_or_default());
             add(&mut document.unjudged, &reason, 1);
         }
@@ -167,6 +178,21 @@ impl Tally {
             let file = format!("{} with seed {seed}", self.document.sources[source].name);
             self.document.wrong.push(WrongFile { file, mistakes });
         }
+    }
+
+    fn add_limit(&mut self, limit: &Finding, source: usize, seed: u64, report: &RunReport) {
+        // Without a digest, the run was given up while a thread blocked.
+        self.standstills += u64::from(report.digest.is_none());
+
+        // The first line names the call, so there are no more limits than calls.
+        let limits = &mut self.document.limits;
+        let is_same =
+            |known: &Discovery| known.finding.message.lines().next() == limit.message.lines().next();
+        let index = limits.iter().position(is_same).unwrap_or_else(|| {
+            limits.push(Discovery::new(limit.clone(), self.document.duration_ms));
+            limits.len() - 1
+        });
+        count_run(&mut limits[index], self.document.sources[source].name.clone(), seed);
     }
 
     fn add_finding(&mut self, finding: &Finding, source: usize, seed: u64, report: &RunReport) {
@@ -188,7 +214,7 @@ impl Tally {
                 let known = &mut self.examples[index];
                 if (example.virtual_time, seed, &name) < (known.virtual_time, known.seed, &known.source) {
                     *known = example;
-                    findings[index].finding = finding.clone();
+                    describe(&mut findings[index], finding, report);
                 }
                 index
             }
@@ -196,22 +222,40 @@ impl Tally {
             None => {
                 self.groups.insert(group, findings.len());
                 self.examples.push(example);
-                findings.push(Discovery::new(finding.clone(), self.document.duration_ms));
+                let mut discovery = Discovery::new(finding.clone(), self.document.duration_ms);
+                describe(&mut discovery, finding, report);
+                findings.push(discovery);
                 findings.len() - 1
             }
         };
 
-        let discovery = &mut findings[index];
-        discovery.runs += 1;
-        insert_sorted(&mut discovery.sources, name);
-        insert_sorted(&mut discovery.seeds, seed);
-        discovery.seeds.truncate(SEEDS_MAX);
+        count_run(&mut findings[index], name, seed);
     }
 }
 
-/// The finding that stands for a run, if it has failed or did not repeat.
+fn count_run(discovery: &mut Discovery, source: String, seed: u64) {
+    discovery.runs += 1;
+    insert_sorted(&mut discovery.sources, source);
+    insert_sorted(&mut discovery.seeds, seed);
+    discovery.seeds.truncate(SEEDS_MAX);
+}
+
+/// The finding that stands for a run, if it has a failure that is not known, or did not repeat.
 pub(super) fn failure(report: &RunReport) -> Option<&Finding> {
-    report.failure().or_else(|| report.findings.iter().find(|finding| finding.what == DIGEST))
+    report
+        .failure()
+        .filter(|_| !report.is_known())
+        .or_else(|| report.findings.iter().find(|finding| finding.what == DIGEST))
+}
+
+/// Shows a finding as this run has it.
+pub(super) fn describe(discovery: &mut Discovery, finding: &Finding, report: &RunReport) {
+    discovery.finding = finding.clone();
+    discovery.set_aside_with = line_to_set_aside(finding);
+
+    let failed = report.undone_commands().into_iter().filter(|(_, why)| *why == Undone::Failed);
+    let failed = failed.map(|(step, _)| format!("the command of `{step}` has failed in this run"));
+    discovery.run_notes = report.notes.iter().cloned().chain(failed).collect();
 }
 
 /// The kind of the fault that a timeline calls by this name, which is its id if it has one.

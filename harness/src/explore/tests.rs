@@ -1,5 +1,10 @@
 //! Exploring finds what is wrong, and nothing else, and leaves files that show it.
 
+// A service with an entry function needs simulated sockets.
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod bugs;
+mod evidence;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,6 +20,8 @@ use regatta_text::exit;
 use tempfile::TempDir;
 
 use super::*;
+use crate::report::explored;
+use crate::report::output::Output;
 use crate::run::{self, RunOptions, RunReport};
 
 const TWO_NODES: &str = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2 }]\n";
@@ -63,6 +70,18 @@ impl Bench {
         let seed = scenario.seed.expect("it has its seed");
         run::run(Arc::new(scenario), World::Sim, &RunOptions { seed, ..self.options.clone() })
     }
+}
+
+fn printed(exploration: &Exploration) -> String {
+    let mut text = Vec::new();
+    explored::report(&mut Output::plain(&mut text), exploration, false);
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+#[track_caller]
+fn assert_prints(exploration: &Exploration, parts: &[&str]) {
+    let text = printed(exploration);
+    parts.iter().for_each(|part| assert!(text.contains(part), "no {part:?} in\n{text}"));
 }
 
 fn generator(write: impl Fn(u64) -> String + Send + Sync + 'static) -> Source {
@@ -416,7 +435,7 @@ fn a_step_or_an_end_state_that_fails_without_faults_is_a_finding_of_any_seed() {
 }
 
 #[test]
-fn a_file_that_ends_under_a_fault_passes_and_each_check_that_was_left_out_is_named() {
+fn a_file_that_ends_under_a_fault_has_no_finding_and_each_check_that_was_left_out_is_named() {
     let file = r#"step = [{ id = "cut", fault = { isolate = "n2" } }, { sleep = "6s" }]
         snapshot = [{ id = "view", after = "cut", view = "members" }]
         expect = [
@@ -425,7 +444,8 @@ fn a_file_that_ends_under_a_fault_passes_and_each_check_that_was_left_out_is_nam
             { id = "ordered", history = "order" },
         ]"#;
     let exploration = Bench::new(Behaviours::default()).search(file, 7..9);
-    assert_eq!(exploration.exit_code(), exit::PASS, "{:#?}", exploration.findings);
+    assert!(exploration.findings.is_empty(), "{:#?}", exploration.findings);
+    assert_eq!(Vec::from_iter(exploration.sources[0].untested_checks()), ["ordered"]);
     assert_eq!(
         unjudged(&exploration),
         [

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use owo_colors::Style;
+use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
 use regatta_scenario::swarm;
 use regatta_text::{name_text, plural};
@@ -118,7 +119,7 @@ fn findings_left(exploration: &Exploration) -> String {
 pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose: bool) {
     let yellow = Style::new().yellow();
     let dimmed = Style::new().dimmed();
-    for found in &exploration.findings {
+    for found in exploration.findings.iter().chain(&exploration.limits) {
         writeln!(out);
         discovery(out, found);
     }
@@ -147,7 +148,23 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
         if is_verbose {
             entry(out, "explored", dimmed, &format!("{}: {}", source.name, runs(source.runs)));
         }
+        if is_verbose || exploration.sources.len() <= LISTED_MAX {
+            judged_checks(out, source);
+        }
         unjudged_checks(out, source);
+        if exploration.findings.is_empty() && exploration.limits.is_empty() {
+            untested_checks(out, source);
+        }
+        for (step, counts) in &source.tolerated_steps {
+            let remedy = "if it is a check, make its command an `[[expect]]`";
+            entry(out, "tolerated", yellow, &format!("{step} in {}: {counts}; {remedy}", source.name));
+        }
+        known_bugs(out, source);
+    }
+    if !is_verbose && exploration.sources.len() > LISTED_MAX {
+        let checks = exploration.sources.iter().flat_map(|source| source.checks.values());
+        let count = plural(checks.filter(|runs| runs.with_faults > 0).count(), "check");
+        entry(out, "judged", dimmed, &format!("{count} under faults; --verbose says in how many runs"));
     }
     if is_verbose {
         for (name, runs) in exploration.situations.iter().filter(|(_, runs)| **runs > 0) {
@@ -161,6 +178,38 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
         entry(out, "deselected", dimmed, &format!("{count}; --verbose says why"));
     }
     totals(out, exploration);
+}
+
+/// Writes in how many runs the checks of a source were judged, with one entry for equal numbers.
+fn judged_checks(out: &mut Output<'_>, source: &Source) {
+    let mut groups: BTreeMap<(u64, u64), Vec<&str>> = BTreeMap::new();
+    for (id, runs) in source.checks.iter().filter(|(_, runs)| runs.total > 0) {
+        groups.entry((runs.total, runs.with_faults)).or_default().push(id);
+    }
+    for ((total, with_faults), ids) in groups.into_iter().rev() {
+        let runs = format!("{total} of {}, {with_faults} with faults", plural(source.runs.total, "run"));
+        entry(
+            out,
+            "judged",
+            Style::new().dimmed(),
+            &format!("{} in {}: {runs}", ids.join(", "), source.name),
+        );
+    }
+}
+
+/// Names the checks that make the search invalid.
+fn untested_checks(out: &mut Output<'_>, source: &Source) {
+    let ids: Vec<&str> = source.untested_checks().collect();
+    if !ids.is_empty() {
+        let text = format!(
+            "{} in {}: judged in none of {} with faults; explore more seeds or fewer `--faults`, \
+             or give `despite = []` to an expectation that need not hold under faults",
+            ids.join(", "),
+            source.name,
+            plural(source.runs_with_faults, "run")
+        );
+        entry(out, "invalid", Style::new().yellow(), &text);
+    }
 }
 
 /// Writes one entry for all checks of a source that have the same reason, and then its notes.
@@ -179,6 +228,36 @@ fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
     }
     for note in &source.notes {
         entry(out, "note", Style::new().dimmed(), &format!("{}: {note}", source.name));
+    }
+}
+
+/// Writes how often each known bug of a source has occurred, and whether they leave little to search.
+fn known_bugs(out: &mut Output<'_>, source: &Source) {
+    let yellow = Style::new().yellow();
+    let indent = indent(out);
+    let all = format!("{} of {}", plural(source.runs.total, "run"), source.name);
+    for bug in &source.known {
+        if bug.runs == 0 {
+            entry(out, "not met", yellow, &bug.signature);
+            wrapped(
+                out,
+                &indent,
+                &format!("this known bug occurred in none of {all}; if it is fixed, remove its line"),
+            );
+            continue;
+        }
+        entry(out, "known", yellow, &bug.signature);
+        wrapped(out, &indent, &format!("in {} of {all}: {}", bug.runs, bug.reason));
+        for (name, runs) in &bug.consequences {
+            wrapped(out, &indent, &format!("taken for its consequence in {}: {name}", plural(*runs, "run")));
+        }
+    }
+    if source.runs.known > source.runs.total / 2 {
+        let text = format!(
+            "known bugs end most runs, {} of {all}, so the search sees little else; fix them, or avoid them with `--faults`",
+            source.runs.known
+        );
+        entry(out, "warning", yellow, &text);
     }
 }
 
@@ -215,10 +294,19 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     }
 
     let never_judged: usize = exploration.sources.iter().map(never_judged).sum();
+    let untested = exploration.sources.iter().flat_map(Source::untested_checks).count();
+    let at_limits: u64 = exploration.limits.iter().map(|limit| limit.runs).sum();
     let (verdict, colour) = match findings.len() {
+        0 if at_limits > 0 => {
+            (format!("{} ended at a limit of the harness", plural(at_limits, "run")), Style::new().yellow())
+        }
         0 if exploration.runs.unjudged == exploration.runs.total => {
             ("no run was judged".to_owned(), Style::new().yellow())
         }
+        0 if untested > 0 => (
+            format!("an invalid search: {} not judged under faults", plural(untested, "check")),
+            Style::new().yellow(),
+        ),
         0 if exploration.sources.iter().any(|source| source.runs.unjudged == source.runs.total) => {
             ("no finding, but not every source was judged".to_owned(), Style::new().yellow())
         }
@@ -228,12 +316,20 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         0 if exploration.sources.iter().any(may_hide_panics) => {
             ("no finding, but not every panic was judged".to_owned(), Style::new().yellow())
         }
+        0 if exploration.sources.iter().any(|source| !source.tolerated_steps.is_empty()) => {
+            ("no finding, but not every `run` step succeeded".to_owned(), Style::new().yellow())
+        }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),
     };
     let verdict = out.paint(&verdict, colour.bold());
     let end = if exploration.phase == Phase::Interrupted { ", then interrupted" } else { "" };
-    writeln!(out, "\n{verdict} in {}{end}", time(exploration.duration_ms));
+    let met = exploration.sources.iter().flat_map(|source| &source.known).filter(|bug| bug.runs > 0);
+    let known = match met.map(|bug| &bug.signature).collect::<BTreeSet<_>>().len() {
+        0 => String::new(),
+        count => format!("; {} set aside", plural(count, "known bug")),
+    };
+    writeln!(out, "\n{verdict} in {}{end}{known}", time(exploration.duration_ms));
 }
 
 /// `31; 20 crash, 11 pause`, the most frequent kind first.
@@ -251,6 +347,7 @@ fn faults(counts: &BTreeMap<String, u64>) -> String {
 fn runs(runs: Runs) -> String {
     let parts = [
         (runs.failed, "failed"),
+        (runs.known, "known"),
         (runs.partly_judged, "partly judged"),
         (runs.unjudged, "not judged"),
         (runs.repeated, "run twice"),
@@ -266,8 +363,14 @@ fn discovery(out: &mut Output<'_>, found: &Discovery) {
     for line in finding.message.lines() {
         wrapped(out, &indent, line);
     }
-    for line in finding.values.iter().flat_map(|values| values.lines()).take(VALUE_LINES_MAX) {
+    // A limit has no folder with the rest of its stack.
+    let lines_max = if finding.outcome == Outcome::Unsupported { usize::MAX } else { VALUE_LINES_MAX };
+    for line in finding.values.iter().flat_map(|values| values.lines()).take(lines_max) {
         writeln!(out, "{indent}{}", out.paint(&format!("| {line}"), Style::new().dimmed()));
+    }
+
+    for note in &found.run_notes {
+        format!("note: {note}").lines().for_each(|line| wrapped(out, &indent, line));
     }
 
     let seeds: Vec<String> = found.seeds.iter().map(ToString::to_string).collect();
@@ -304,6 +407,12 @@ fn discovery(out: &mut Output<'_>, found: &Discovery) {
         if let Some(text) = text {
             writeln!(out, "{indent}{}  {text}", out.paint(label, Style::new().bold()));
         }
+    }
+    if let Some(line) = &found.set_aside_with {
+        let label =
+            out.paint("to set it aside, add this line at the top of your scenario:", Style::new().bold());
+        writeln!(out, "{indent}{label}");
+        writeln!(out, "{indent}{line}");
     }
 }
 

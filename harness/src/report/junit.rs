@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::Outcome;
-use regatta_scenario::document::explore::{Discovery, Exploration, Source};
+use regatta_scenario::document::explore::{Exploration, Source};
 use regatta_text::xml::escaped;
 use regatta_text::{name_text, plural};
 
@@ -28,7 +28,7 @@ pub(crate) fn junit(exploration: &Exploration) -> String {
     let sources = exploration
         .sources
         .iter()
-        .map(|source| Case { name: source.name.clone(), problem: problem(source, &exploration.findings) });
+        .map(|source| Case { name: source.name.clone(), problem: problem(source, exploration) });
     let wrong = exploration.wrong.iter().map(|wrong| Case {
         name: wrong.file.clone(),
         problem: Some(Problem {
@@ -48,6 +48,7 @@ pub(crate) fn junit(exploration: &Exploration) -> String {
 
     let suites = suite("explore", &sources.chain(wrong).chain(deselected).collect::<Vec<_>>())
         + &suite("checks", &exploration.sources.iter().flat_map(unjudged_checks).collect::<Vec<_>>())
+        + &suite("set aside", &exploration.sources.iter().flat_map(set_aside).collect::<Vec<_>>())
         + &suite("situations", &situations.collect::<Vec<_>>());
     let seconds = exploration.duration_ms as f64 / 1000.0;
     let name = format!("regatta explore --seeds {}..{}", exploration.first_seed, exploration.end_seed);
@@ -70,7 +71,19 @@ fn unjudged_checks(source: &Source) -> impl Iterator<Item = Case> {
     })
 }
 
-fn problem(source: &Source, findings: &[Discovery]) -> Option<Problem> {
+/// The known bugs and the tolerated steps of a source.
+fn set_aside(source: &Source) -> impl Iterator<Item = Case> {
+    let bugs = source
+        .known
+        .iter()
+        .map(|bug| (&bug.signature, format!("known, in {}: {}", plural(bug.runs, "run"), bug.reason)));
+    let steps = source.tolerated_steps.iter().map(|(step, counts)| (step, counts.to_string()));
+    bugs.chain(steps)
+        .map(|(name, why)| Case { name: format!("{}: {name}", source.name), problem: Some(skipped(&why)) })
+}
+
+fn problem(source: &Source, exploration: &Exploration) -> Option<Problem> {
+    let Exploration { findings, limits, .. } = exploration;
     let runs = source.runs;
     if runs.failed == 0 {
         return match runs.total {
@@ -78,7 +91,15 @@ fn problem(source: &Source, findings: &[Discovery]) -> Option<Problem> {
             total if total == runs.unjudged => {
                 Some(Problem { element: "error", ..skipped("no run was judged") })
             }
-            _ => None,
+            _ => {
+                let limit = limits.iter().find(|limit| limit.sources.contains(&source.name));
+                let untested = source
+                    .untested_checks()
+                    .next()
+                    .map(|id| format!("`{id}` was judged in no run with faults"));
+                let message = limit.map(|limit| limit.finding.message.clone()).or(untested)?;
+                Some(Problem { element: "error", ..skipped(&message) })
+            }
         };
     }
 

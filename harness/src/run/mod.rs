@@ -4,8 +4,9 @@
 //! the `FaultInjector` starts and ends faults, and the `Monitor` observes the cluster and judges
 //! expectations. The result is a [`RunReport`]. The calling thread watches the run, and gives it up if it stands still.
 
-// Each folder uses only those after it: `play` and `apart`; `verdict`; `observe` and `inject`; `session`.
+// Each folder uses only those after it: `bugs`; `play` and `apart`; `verdict`; `observe` and `inject`; `session`.
 mod apart;
+mod bugs;
 mod inject;
 mod many;
 mod observe;
@@ -17,6 +18,7 @@ mod tests;
 mod verdict;
 mod watchdog;
 
+pub(crate) use bugs::{Signature, line_to_set_aside};
 pub(crate) use many::{DIGEST, panic_text, simulate_if_asked};
 pub use many::{Job, Progress, run_all};
 pub(crate) use observe::live;
@@ -26,6 +28,6 @@ pub use session::{Breakpoint, Moment, RunOptions};
 pub(crate) use session::{FaultOrigin, FaultRecord, StepOutcome};
 pub use single::run;
 pub use verdict::RunReport;
-pub(crate) use verdict::{Artifacts, COMMAND, Skip, finding_about};
+pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, finding_about};
 
 pub use regatta_node::instrument::{Situation, declared_situations};

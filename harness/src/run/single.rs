@@ -87,6 +87,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     for message in missing {
         report.add(Outcome::Unsupported, "world", message);
     }
+    super::bugs::sort_out(&mut report, &options.behaviours);
     report.judge();
     report.duration = begun.elapsed();
     report

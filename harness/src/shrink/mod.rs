@@ -18,5 +18,4 @@ mod search;
 
 pub(crate) use reduce::runs_default;
 pub use reduce::{RUNS_DEFAULT, ShrinkError, Shrunk, shrink};
-pub(crate) use same::gist;
 pub use search::{Ended, Progress, Size};

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::same::{Same, is_despite_faults, is_universal, recovery_steps};
 use super::search::{Ended, Progress, Search, Size};
-use crate::run::{self, FaultOrigin, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
+use crate::run::{FaultOrigin, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
 
 /// The most runs of a search by default.
 pub const RUNS_DEFAULT: usize = 1000;
@@ -92,7 +92,8 @@ pub fn shrink(
 ) -> Result<Shrunk, ShrinkError> {
     let world = scenario.searched_in();
     let tries = if world == World::Sim { 1 } else { REAL_TRIES };
-    let once = || run::run(scenario.clone(), world, &RunOptions { explain: true, ..options.clone() });
+    let job = Job { scenario: scenario.clone(), world, seed: options.seed, twice: false };
+    let once = || job.run(&RunOptions { explain: true, ..options.clone() });
     let (mut first, mut runs) = (once(), 1);
     while first.outcome == Outcome::Pass && runs < tries {
         (first, runs) = (once(), runs + 1);

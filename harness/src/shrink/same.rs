@@ -1,18 +1,18 @@
 //! Decides whether two findings are the same failure.
 
-use regatta_node::history::{ANSWERS_AGAIN, masked};
+use regatta_node::history::ANSWERS_AGAIN;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::{Action, Rule, Tolerance};
 
-use crate::run::STANDSTILL;
+use crate::run::Signature;
 
-/// A failure without its numbers, which differ from run to run.
+/// A failure without its data, which differs from run to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Same {
     outcome: Outcome,
-    gist: String,
+    signature: Signature,
     /// The index of the step in the first file, if it is a step.
     step: Option<usize>,
 }
@@ -24,29 +24,10 @@ impl Same {
         let index = finding.line.and_then(on_line);
         Self {
             outcome: finding.outcome,
-            gist: gist(finding),
+            signature: Signature::of(finding),
             step: index.and_then(|index| draft.map_or(Some(index), |draft| draft.step(index))),
         }
     }
-}
-
-/// What a finding is about and what happened, without what differs between runs with the same failure.
-pub(crate) fn gist(finding: &Finding) -> String {
-    let Finding { what, message, values, .. } = finding;
-    let message = if what == STANDSTILL {
-        // The rest says in which step, and which of several processes is the busiest.
-        String::new()
-    } else if what.starts_with("always on") {
-        without_names(message)
-    } else if message.starts_with(VIOLATES) {
-        // One checker may find different things, such as a wrong answer or no answer at all.
-        let details = without_names(values.as_deref().unwrap_or_default());
-        let words = details.split_whitespace().filter(|word| word.chars().all(char::is_alphabetic));
-        format!("{message}: {}", words.take(WORDS_OF_CHECKER).collect::<Vec<_>>().join(" "))
-    } else {
-        message.clone()
-    };
-    format!("{what}: {}", masked(&message))
 }
 
 /// Whether a failure can only come from the cluster, and not from a missing part of the scenario: checks that are always
@@ -104,12 +85,5 @@ fn expectation_of<'a>(finding: &Finding, scenario: &'a Scenario) -> Option<&'a R
     all.find(|it| finding.what == format!("expectation `{}`", it.id)).map(|it| &it.rule)
 }
 
-/// A text without what stands between backticks.
-fn without_names(text: &str) -> String {
-    text.split('`').step_by(2).collect()
-}
-
 /// How the finding of a checker begins, unless the checker names a rule.
 const VIOLATES: &str = "the history violates";
-/// How many words of a checker's text tell its findings apart. Later ones tend to be data.
-const WORDS_OF_CHECKER: usize = 2;

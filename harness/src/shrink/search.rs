@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use regatta_scenario::document::Outcome;
 use regatta_scenario::draft::{Draft, Part};
+use regatta_scenario::model::Tolerance;
 
 use super::ddmin::ddmin;
 use super::same::Same;
-use crate::run::{self, RunOptions, RunReport};
+use crate::run::{Job, RunOptions, RunReport};
 
 /// Rounds over all kinds of parts: removing one may make another removable.
 const ROUNDS_MAX: usize = 5;
@@ -76,7 +77,7 @@ pub(super) struct Search<'a> {
     pub(super) tried: HashSet<String>,
     /// The number of warnings about the first text that was tried.
     pub(super) warnings_max: Option<usize>,
-    /// The failures of the first run. A candidate must have the first of them, and no other failure than these.
+    /// The failures of the first run. A candidate must fail first by the first of them, and have no new failure but these.
     pub(super) wanted: Vec<Same>,
     /// Whether a candidate must pass without its faults.
     pub(super) controlled: bool,
@@ -161,9 +162,9 @@ impl Search<'_> {
 
     fn fails_the_same(&mut self, draft: &Draft) -> bool {
         let Some(report) = self.play(draft) else { return false };
-        let found: Vec<Same> =
-            report.findings.iter().map(|finding| Same::of(finding, &report.scenario, Some(draft))).collect();
-        found.contains(&self.wanted[0]) && found.iter().all(|same| self.wanted.contains(same))
+        let same = |finding| Same::of(finding, &report.scenario, Some(draft));
+        report.failure().is_some_and(|first| same(first) == self.wanted[0])
+            && report.new_findings().iter().all(|finding| self.wanted.contains(&same(finding)))
     }
 
     /// Whether a draft that fails passes without its faults; `None` if no run was left to find out.
@@ -171,10 +172,14 @@ impl Search<'_> {
         if !draft.has_faults() {
             return Some(false);
         }
-        let control = draft.without_faults();
+        let control = draft.without_faults().tolerating(Tolerance::MissingEvidence);
         // Several candidates may have the same one.
         self.tried.remove(&control.text());
-        self.play(&control).map(|report| report.outcome == Outcome::Pass)
+        self.play(&control).map(|report| {
+            // Another bug, which is known, may occur without any fault.
+            let is_wanted = |it| Same::of(it, &report.scenario, Some(&control)) == self.wanted[0];
+            report.outcome == Outcome::Pass || report.is_known() && !report.findings.iter().any(is_wanted)
+        })
     }
 
     /// Runs a draft; `None` if it is not a valid scenario, was tried before, or no run is left.
@@ -191,7 +196,8 @@ impl Search<'_> {
             return None;
         }
         let scenario = Arc::new(loaded.cells.swap_remove(0));
-        let report = run::run(scenario.clone(), scenario.searched_in(), self.options);
+        let report = Job { world: scenario.searched_in(), scenario, seed: self.options.seed, twice: false }
+            .run(self.options);
         self.runs += 1;
         let best = Size::of(&self.best);
         (self.report)(&Progress { runs: self.runs, runs_max: self.runs_max, best });

@@ -38,6 +38,8 @@ mod programs;
 mod project;
 mod prompt;
 mod results;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod run_steps;
 mod runs;
 mod saved;
 mod scenario_files;

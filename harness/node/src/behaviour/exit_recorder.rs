@@ -9,6 +9,7 @@ use regatta_os::system::start::{has_crashed, is_killed};
 use super::setup::HARNESS_LABEL;
 use super::shared::{SharedState, reason_text};
 use crate::history::{Event, EventKind};
+use crate::instrument::take_place;
 
 /// Bytes of a reason that are kept.
 const REASON_BYTES_MAX: usize = 1_000;
@@ -38,6 +39,9 @@ impl SharedState {
             return;
         }
         let mut reason = reason_text(&exit.reason);
+        if let Some(place) = reason.strip_prefix("panic: ").and_then(take_place) {
+            self.recorder.locate_panic(exit.pid, place);
+        }
         reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
         tracing::warn!(process = label, pid = %exit.pid, reason, "a process ended abnormally");
         let kind = EventKind::Exited { node: node.to_owned(), process: exit.pid, label, reason };

@@ -8,16 +8,24 @@ use super::rules::{FinishedRun, Violation};
 /// The name of this checker in a file.
 pub const NO_PANIC: &str = "no-panic";
 
-/// Each message is a rule of its own, so that different panics are different findings.
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
-    let panics = run.history.events.iter().filter_map(|event| {
-        let what = if matches!(event.kind, EventKind::Exited { .. }) { "process" } else { "task" };
-        let rule =
-            format!("no {what} panics with \"{}\"", message(event)?.lines().next().unwrap_or_default());
-        Some(Violation::new(rule, describe(event)?))
-    });
     // Later panics are likely consequences.
-    panics.take(1).collect()
+    run.history.events.iter().filter_map(|event| violation(event, None)).take(1).collect()
+}
+
+/// The violation, if the event is a panic. The event of a process lacks its `place`.
+pub fn violation(event: &Event, place: Option<&str>) -> Option<Violation> {
+    let what = if matches!(event.kind, EventKind::Exited { .. }) { "process" } else { "task" };
+    let rule = format!("no {what} panics with \"{}\"", message(event)?.lines().next().unwrap_or_default());
+    Some(Violation::new(rule, describe_at(event, place)?))
+}
+
+/// The place and the first line of the message, if these texts are those of a [`violation`].
+pub fn parse<'a>(rule: &str, details: &'a str) -> Option<(Option<&'a str>, &'a str)> {
+    let line = details.lines().next().filter(|_| rule.contains(" panics with \""))?;
+    let (who, rest) = line.split_once(" panicked at ")?;
+    let place = who.strip_suffix(',').and_then(|who| who.rsplit_once(", in ")).map(|(_, place)| place);
+    Some((place.filter(|place| !place.is_empty()), rest.split_once(": ")?.1))
 }
 
 /// The message, if the event is a panic.
@@ -31,8 +39,15 @@ pub fn message(event: &Event) -> Option<&str> {
 
 /// What has panicked, when and why, if the event is a panic.
 pub fn describe(event: &Event) -> Option<String> {
+    describe_at(event, None)
+}
+
+fn describe_at(event: &Event, place: Option<&str>) -> Option<String> {
     let who = match &event.kind {
-        EventKind::Exited { node, label, .. } => format!("`{label}` on {node}"),
+        EventKind::Exited { node, label, .. } => match place {
+            Some(place) => format!("`{label}` on {node}, in {place},"),
+            None => format!("`{label}` on {node}"),
+        },
         EventKind::TaskPanicked { node: Some(node), place, .. } => format!("a task on {node}, in {place},"),
         EventKind::TaskPanicked { place, .. } => format!("a task, in {place},"),
         _ => return None,

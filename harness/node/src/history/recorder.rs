@@ -3,13 +3,13 @@
 //! Processes record messages and ends; the harness records steps, faults and the changes that it observed. A
 //! run that measures records no messages: there are too many, and recording them would be measured too.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use regatta::{Clock, SystemClock};
+use regatta::{Clock, Pid, SystemClock};
 use regatta_os::files::without_temporary_names;
 use regatta_os::system::start::has_crashed;
 use regatta_scenario::fnv;
@@ -43,6 +43,8 @@ struct Kept {
     dropped: u64,
     /// The first panics among the dropped events.
     old_panics: Vec<Event>,
+    /// Where processes have panicked, for up to [`EVENTS_MAX`] of them.
+    panic_places: BTreeMap<Pid, String>,
     digest: Digest,
 }
 
@@ -111,6 +113,23 @@ impl Recorder {
         let mut all: Vec<Event> = kept.old_panics.iter().chain(recent).cloned().collect();
         all.sort_by_key(|event| event.at_ns);
         (all, kept.old_panics.len() == OLD_PANICS_MAX)
+    }
+
+    /// Notes the file and the line at which a process has panicked.
+    pub(crate) fn locate_panic(&self, process: Pid, place: String) {
+        let places = &mut self.kept.lock().panic_places;
+        if places.len() < EVENTS_MAX {
+            places.insert(process, place);
+        }
+    }
+
+    /// The file and the line of a panic. They are unknown for a process whose node is another OS process.
+    pub fn place_of_panic(&self, event: &Event) -> Option<String> {
+        match &event.kind {
+            EventKind::TaskPanicked { place, .. } => Some(place.clone()),
+            EventKind::Exited { process, .. } => self.kept.lock().panic_places.get(process).cloned(),
+            _ => None,
+        }
     }
 
     /// Adds words to the digest.

@@ -15,6 +15,6 @@ pub use arguments::{Misread, Wanted};
 pub use declared::{Situation, declared_situations, library_situations};
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};
-pub(crate) use panics::end_on_node;
 pub use panics::{are_panics_quiet, quieten_panics};
+pub(crate) use panics::{end_on_node, take_place};
 pub(crate) use sockets::for_the_harness;

@@ -80,7 +80,7 @@ pub(crate) fn end_on_node(node: &str, end: impl FnOnce()) {
 }
 
 /// The place of the last panic on this thread, unless that had another message: a panic that is resumed passes no hook.
-pub(super) fn take_place(message: &str) -> Option<String> {
+pub(crate) fn take_place(message: &str) -> Option<String> {
     LAST.take().filter(|last| message.starts_with(&last.message)).map(|last| last.place)
 }
 

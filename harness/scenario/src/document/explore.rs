@@ -9,10 +9,11 @@ use super::format::Format;
 use super::{Deselected, Finding, Machine, WrongFile, revision};
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.explore/3";
+pub const SCHEMA: &str = "regatta.explore/4";
 
 /// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty. So are
-/// the `faults` and `fault_points` of versions 1 and 2.
+/// the `faults` and `fault_points` of versions 1 and 2, and what version 4 has added: known bugs, tolerated steps, the
+/// counts of checks, limits, and the notes of findings.
 pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 
 /// The whole document.
@@ -20,7 +21,7 @@ pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Exploration {
-    /// The format and its version: `regatta.explore/3`.
+    /// The format and its version: `regatta.explore/4`.
     pub schema: String,
     /// The commit of the working tree, followed by `-dirty` if files differ from it.
     pub revision: String,
@@ -50,6 +51,9 @@ pub struct Exploration {
     pub fault_points: BTreeMap<String, u64>,
     /// What went wrong. Equal findings of several runs are one entry.
     pub findings: Vec<Discovery>,
+    /// The limits of the harness at which runs have ended. Those runs count as not judged, and get no file.
+    #[serde(default)]
+    pub limits: Vec<Discovery>,
     /// The number of runs that could not be judged, by reason.
     pub unjudged: BTreeMap<String, u64>,
     /// The cells that were not explored.
@@ -85,6 +89,9 @@ pub struct Runs {
     pub total: u64,
     /// Those with a finding.
     pub failed: u64,
+    /// Those that have failed only by known bugs and their consequences.
+    #[serde(default)]
+    pub known: u64,
     /// Those without a finding in which an expectation was not judged, because a step had failed.
     pub partly_judged: u64,
     /// Those that prove nothing.
@@ -110,6 +117,57 @@ pub struct Source {
     /// The notes that each of its passing runs had. They limit what these runs prove.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// The number of its runs in which a fault began. For a file, only the runs with added faults count.
+    #[serde(default)]
+    pub runs_with_faults: u64,
+    /// How often each expectation was judged, by id.
+    #[serde(default)]
+    pub checks: BTreeMap<String, JudgedRuns>,
+    /// The bugs that it sets aside.
+    #[serde(default)]
+    pub known: Vec<KnownBug>,
+    /// Its `run` steps that have not always succeeded, by id or number. Under added faults, that is no finding.
+    #[serde(default)]
+    pub tolerated_steps: BTreeMap<String, ToleratedStep>,
+}
+
+/// The runs that have judged an expectation, with evidence.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct JudgedRuns {
+    /// Their number.
+    pub total: u64,
+    /// Those among the source's runs with faults.
+    pub with_faults: u64,
+    /// Whether the search is invalid if no run with faults has judged it.
+    pub is_required: bool,
+}
+
+/// A bug that a scenario lists in `known`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct KnownBug {
+    /// Its key in the file.
+    pub signature: String,
+    /// Why it is set aside.
+    pub reason: String,
+    /// The number of runs that have met it.
+    pub runs: u64,
+    /// The failures that were taken for its consequences, each with its number of runs.
+    pub consequences: BTreeMap<String, u64>,
+}
+
+/// In how many runs a `run` step has not succeeded.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ToleratedStep {
+    /// Those in which it has failed.
+    pub failed: u64,
+    /// Those whose steps ended before it.
+    pub not_reached: u64,
 }
 
 /// A check that was not fully judged.
@@ -155,6 +213,11 @@ pub struct Discovery {
     pub after: Option<Extent>,
     /// Why the file is missing or is not minimal.
     pub note: Option<String>,
+    /// The notes of the run that `finding` is from. They may name its cause.
+    #[serde(default)]
+    pub run_notes: Vec<String>,
+    /// The line of a scenario file that makes it a known bug, if it can be one.
+    pub set_aside_with: Option<String>,
 }
 
 /// The size of a scenario.
@@ -191,6 +254,7 @@ impl Exploration {
             faults: BTreeMap::new(),
             fault_points: BTreeMap::new(),
             findings: Vec::new(),
+            limits: Vec::new(),
             unjudged: BTreeMap::new(),
             deselected: Vec::new(),
             wrong: Vec::new(),
@@ -220,7 +284,17 @@ impl Exploration {
     pub fn exit_code(&self) -> u8 {
         use crate::exit;
 
+        // A failure may be the reason for the missing evidence, and is the first thing to mend.
+        let has_passed = self.findings.is_empty();
+        if has_passed && !self.limits.is_empty() && self.wrong.is_empty() && self.phase != Phase::Interrupted
+        {
+            return exit::UNSUPPORTED;
+        }
         let others = [
+            (
+                has_passed && self.sources.iter().any(|it| it.untested_checks().next().is_some()),
+                exit::INVALID,
+            ),
             (self.phase == Phase::Interrupted, exit::INTERRUPTED),
             (!self.wrong.is_empty(), exit::BAD_FILE),
             (self.runs.unjudged == self.runs.total, exit::INVALID),
@@ -228,6 +302,22 @@ impl Exploration {
         ];
         let others = others.into_iter().filter_map(|(applies, code)| applies.then_some(code));
         exit::combine(self.findings.iter().map(|found| found.finding.outcome.code()).chain(others))
+    }
+}
+
+impl Source {
+    /// The ids of the checks that should hold under faults, and that none of its runs with faults has judged.
+    pub fn untested_checks(&self) -> impl Iterator<Item = &str> {
+        let untested = self.checks.iter().filter(|(_, runs)| runs.is_required && runs.with_faults == 0);
+        untested.map(|(id, _)| id.as_str())
+    }
+}
+
+impl KnownBug {
+    /// A bug that no run has met yet.
+    #[must_use]
+    pub const fn new(signature: String, reason: String) -> Self {
+        Self { signature, reason, runs: 0, consequences: BTreeMap::new() }
     }
 }
 
@@ -256,7 +346,18 @@ impl Discovery {
             before: None,
             after: None,
             note: None,
+            run_notes: Vec::new(),
+            set_aside_with: None,
         }
+    }
+}
+
+impl std::fmt::Display for ToleratedStep {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let counts = [(self.failed, "failed"), (self.not_reached, "was not reached")];
+        let parts = counts.iter().filter(|(runs, _)| *runs > 0);
+        let parts = parts.map(|(runs, what)| format!("{what} in {}", regatta_text::plural(*runs, "run")));
+        write!(f, "this `run` step {}", parts.collect::<Vec<_>>().join(", and "))
     }
 }
 

@@ -90,7 +90,8 @@ impl Draft {
     /// A copy with another `about`.
     pub fn about(&self, about: &str) -> Self {
         let mut draft = self.clone();
-        draft.tree.set("about", Node::text(about));
+        // It may quote any message, and `${` would name a value of the matrix.
+        draft.tree.set("about", Node::text(about.replace("${", "$ {")));
         draft
     }
 
@@ -304,6 +305,16 @@ impl Part {
             Self::Strike => None,
         }
     }
+}
+
+/// The line of a scenario file that lists a known bug.
+#[must_use]
+pub fn known_line(signature: &str, reason: &str) -> String {
+    let mut bugs = Table::default();
+    bugs.set(signature, Node::text(reason));
+    let mut file = Table::default();
+    file.set("known", bugs);
+    tree::text(&file).trim_end().to_owned()
 }
 
 /// The key of a nemesis that lists its faults.

@@ -74,6 +74,8 @@ pub struct Scenario {
     pub file_system: FileSystem,
     /// What the nodes in `namespace` see of the machine's `/tmp` and `/run`, beside what the run needs or names elsewhere.
     pub shared_paths: Vec<Template>,
+    /// The bugs that `explore` sets aside: the reason for each signature.
+    pub known: BTreeMap<String, String>,
     /// The entries of `[trust]`; `member` is always there.
     pub trust: BTreeMap<String, Trust>,
     /// Every node, `count` written out, in the order in which they start.

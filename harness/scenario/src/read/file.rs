@@ -12,6 +12,7 @@ use super::cluster::{nodes, processes, trust};
 use super::expect::{expectation, snapshot};
 use super::fault::{nemesis, network};
 use super::fields::Fields;
+use super::known::known;
 use super::load::{gate, load};
 use super::step::step;
 use super::{points, program, program_reach, totals, verdicts};
@@ -103,6 +104,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .or_default(),
         file_system: f.word("file_system").about("What a power cut must leave of real files.").or_default(),
         shared_paths: program::shared_paths(f),
+        known: known(f),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
         network: f.table("network", network).about("What the network does to packets.").or_default(),

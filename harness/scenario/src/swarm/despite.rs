@@ -72,8 +72,9 @@ fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
     if is_mesh(scenario) {
         // Only a suite's own behaviours can be clients. A crash undoes what a step did to a process.
         let is_own = |process: &Process| crate::behaviours().all(|known| known != process.behaviour);
-        if scenario.processes.iter().any(is_own)
-            && !scenario.steps.iter().any(|step| step.action.changes_processes())
+        // What a command has done is on the disk, or the service has to restore it.
+        let is_undone = |action: &Action| action.changes_processes() && !matches!(action, Action::Run(_));
+        if scenario.processes.iter().any(is_own) && !scenario.steps.iter().any(|step| is_undone(&step.action))
         {
             added.push((ANSWERS_AGAIN, "history", "answers-again".to_owned()));
         }

@@ -204,6 +204,13 @@ impl Swarm {
         self.claims.iter().filter(|claim| !claim.despite.is_empty()).map(|claim| claim.id.as_str())
     }
 
+    /// Whether an expectation must hold under the faults of at least one of these families.
+    #[must_use]
+    pub fn must_hold(&self, id: &str, families: &[FaultFamily]) -> bool {
+        let mut claims = self.claims.iter().filter(|claim| claim.id == id);
+        claims.any(|claim| families.iter().any(|family| family.is_among(&claim.despite)))
+    }
+
     /// The file of a seed, with faults of some of the `allowed` families.
     #[must_use]
     pub fn text(&self, seed: u64, allowed: &[FaultFamily]) -> String {

@@ -319,3 +319,15 @@ fn power_cuts_wait_for_a_file_to_grow_only_where_that_is_rare() {
     // A log grows at each sync, and such cuts would let it confirm nothing.
     assert_eq!(runs_with_such_cuts(98, FaultFamily::PowerCut), 0);
 }
+
+#[test]
+fn a_command_leaves_the_check_for_recovery_in_force_unlike_a_step_that_a_crash_undoes() {
+    let checks_recovery = |step: &str| {
+        let start =
+            "about = 'x'\nnode = [{ name = 'n' }]\nprocess = [{ on = 'n', label = 'db', command = ['db'] }]";
+        Swarm::new(&read(&format!("{start}\nstep = [{{ {step} }}]")))
+            .must_hold(ANSWERS_AGAIN, &[FaultFamily::Crash])
+    };
+    assert!(checks_recovery("run = { on = 'n', command = ['true'] }"));
+    assert!(!checks_recovery("kill = { process = 'db' }"));
+}

@@ -17,7 +17,7 @@ pub(crate) fn text(file: &Table) -> String {
     // Plain keys come first: behind a heading they would belong to it.
     let (headed, plain): (Vec<_>, Vec<_>) =
         file.entries.iter().partition(|entry| HEADED.contains(&entry.key.as_str()));
-    let mut out: String = plain.into_iter().map(line).collect();
+    let mut out: String = plain.into_iter().map(top_level).collect();
     for Entry { key, node, .. } in headed {
         let (heading, tables) = match &node.value {
             Value::Array(tables) => (format!("[[{key}]]"), &tables[..]),
@@ -29,6 +29,14 @@ pub(crate) fn text(file: &Table) -> String {
         }
     }
     out
+}
+
+/// Known bugs get dotted keys: TOML cannot extend an inline table, so the line of a report could not be added to one.
+fn top_level(entry: &Entry) -> String {
+    match entry.node.as_table().filter(|_| entry.key == "known") {
+        Some(bugs) => bugs.entries.iter().map(|bug| format!("known.{}", line(bug))).collect(),
+        None => line(entry),
+    }
 }
 
 fn line(Entry { key: name, node, .. }: &Entry) -> String {

@@ -24,7 +24,7 @@ use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
-    judge_exits, judge_expectations, judge_violations, linear,
+    judge_exits, judge_expectations, judge_further, judge_violations, linear,
 };
 use crate::world::{KeptNode, runs_programs};
 
@@ -132,6 +132,7 @@ impl ScenarioRunner {
         judge_exits(&self.session);
         // A checker may limit its own time.
         let grounds = system::real(|| judge_expectations(&self.session, &self.monitor, until));
+        judge_further(&self.session, until);
         judge_violations(&self.session);
         judge_builds(&self.session);
         judge_always(&self.session);

@@ -144,7 +144,7 @@ impl<'a> Checks<'a> {
         // A user's checker may have the name of a built-in one.
         let built_in = Some(name).filter(|name| !behaviours.vocabulary().checkers.contains(*name));
         if !self.is_complete && name != NO_PANIC {
-            return Checked::CutShort;
+            return self.check_behind_known_bug(name).unwrap_or(Checked::CutShort);
         }
 
         let panics =
@@ -176,6 +176,21 @@ impl<'a> Checks<'a> {
                 .map_or_else(|| self.clients().examined_by(name, expectation.answered), Checked::from),
             None if expectation.answered.is_some() => without_clients(name).into(),
             None => self.check_plain(name, built_in.and_then(Subject::of), history),
+        }
+    }
+
+    /// A wrong answer is wrong however early the run has ended. So a known bug that ends runs must not hide it.
+    fn check_behind_known_bug(&self, name: &str) -> Option<Checked> {
+        let session = self.session;
+        let checker = session
+            .options
+            .behaviours
+            .linearizability
+            .get(name)
+            .filter(|_| !session.scenario.known.is_empty())?;
+        match linear::check(session, name, &**checker, self.history()?) {
+            Some(found) => Some(found.into()),
+            None => Some(self.clients().examined_by(name, None)).filter(|it| matches!(it, Checked::Held(_))),
         }
     }
 

@@ -41,6 +41,9 @@ pub(crate) fn is_judged(session: &Session, expectation: &Expectation) -> bool {
     if !session.scenario.tolerates(Tolerance::FailedSteps) {
         return true;
     }
+    if expectation.id == regatta_scenario::swarm::ANSWERS_AGAIN {
+        return !super::undone::clients_need_undone_command(session);
+    }
     let results = session.results.lock();
     let steps = session.scenario.steps.iter().zip(&results.steps);
     let mut failed = steps.filter(|(_, state)| !state.has_succeeded()).map(|(step, _)| &step.action);
@@ -104,7 +107,11 @@ pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
     }
     let is_error =
         |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == SERVICE_FAILED);
-    let Event { at_ns, kind } = session.shared.recorder.select(&is_error).into_iter().next()?;
+    error_of_service(session, session.shared.recorder.select(&is_error).into_iter().next()?)
+}
+
+/// The finding for an event of the kind [`SERVICE_FAILED`].
+pub(super) fn error_of_service(session: &Session, Event { at_ns, kind }: Event) -> Option<Finding> {
     let EventKind::Recorded { node, value, .. } = kind else { return None };
 
     let seconds = at_ns as f64 / 1e9;

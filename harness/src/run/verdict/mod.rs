@@ -7,6 +7,7 @@ mod checks;
 mod clients;
 pub(super) mod command;
 mod doubts;
+mod further;
 mod grounds;
 mod judge;
 pub(super) mod linear;
@@ -16,14 +17,17 @@ mod report;
 mod skipped;
 mod strikes;
 pub(super) mod timeline;
+mod undone;
 
 pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
 pub(crate) use checks::judge_expectations;
+pub(crate) use further::judge_further;
 pub(crate) use judge::{
     EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
 };
-pub(crate) use report::COMMAND;
 pub use report::RunReport;
+pub(crate) use report::{COMMAND, KnownBugs};
 pub(crate) use skipped::{Skip, finding_about};
+pub(crate) use undone::Undone;

@@ -1,6 +1,6 @@
 //! The result of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -61,6 +61,8 @@ pub struct RunReport {
     pub waits: Vec<ProcessWait>,
     /// Snapshot files that were accepted.
     pub accepted: Vec<String>,
+    /// The known bugs that the run has met, if any.
+    pub(crate) known: Option<KnownBugs>,
     /// In `docker`: the options of the command line that say where it ran.
     pub(crate) docker: Vec<String>,
     /// In `docker`: this machine with the hosts of the containers.
@@ -91,6 +93,17 @@ pub struct RunReport {
     pub folder: Option<PathBuf>,
 }
 
+/// What the key `known` explains of a run.
+#[derive(Debug, Clone)]
+pub(crate) struct KnownBugs {
+    /// Their keys in the file.
+    pub(crate) bugs: BTreeSet<String>,
+    /// The names of the failures that follow from them.
+    pub(crate) consequences: BTreeSet<String>,
+    /// The number of other failures. Those are the first findings.
+    pub(crate) new_failures: usize,
+}
+
 impl RunReport {
     /// The report of a run that has not started. Only [`judge`](Self::judge) can make it a pass.
     pub(crate) fn new(scenario: Arc<Scenario>, world: World, seed: u64) -> Self {
@@ -114,6 +127,7 @@ impl RunReport {
             exits_left_out: 0,
             waits: Vec::new(),
             accepted: Vec::new(),
+            known: None,
             docker: Vec::new(),
             machine: None,
             hosts: Vec::new(),
@@ -168,6 +182,16 @@ impl RunReport {
     /// The first finding that shows something to be wrong. Others only say that the run proves nothing.
     pub(crate) fn failure(&self) -> Option<&Finding> {
         self.findings.iter().find(|finding| matches!(finding.outcome, Outcome::Fail | Outcome::Internal))
+    }
+
+    /// Whether the run has failed only by known bugs and their consequences.
+    pub(crate) fn is_known(&self) -> bool {
+        self.known.as_ref().is_some_and(|known| known.new_failures == 0)
+    }
+
+    /// The findings that no known bug explains.
+    pub(crate) fn new_findings(&self) -> &[Finding] {
+        self.known.as_ref().map_or(&self.findings, |known| &self.findings[..known.new_failures])
     }
 
     /// Adds a finding.

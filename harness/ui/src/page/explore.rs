@@ -102,6 +102,7 @@ fn figures(explored: &Explored, document: &Exploration) -> Markup {
                 progress max=(time.as_millis()) value=(document.duration_ms) aria-label="Time that has passed" {}
             }
             p.note { "Seeds " (first_seed) ".." (end_seed) " in " (document.duration_ms / 1000) " s" }
+            @for limit in &document.limits { p.note { (plural(limit.runs, "run")) " not judged: " (prose(&limit.finding.message)) } }
             @for (reason, count) in &document.unjudged { p.note { (plural(*count, "run")) " not judged: " (prose(reason)) } }
         }
     }
@@ -123,7 +124,9 @@ fn finding(index: usize, found: &Discovery, file: Option<&str>) -> Markup {
                 }
                 @if let Some((before, after)) = found.before.zip(found.after) { p.note { "Shrunk to " strong { (after) } ", from " (before) "." } }
                 @if let Some(note) = &found.note { p.note { (prose(note)) } }
+                @for note in &found.run_notes { p.note { (prose(note)) } }
                 @if let Some(again) = &found.again { pre { (again) } }
+                @if let Some(line) = &found.set_aside_with { p.note { "To set it aside, add this line at the top of your scenario:" } pre { (line) } }
             }
             @if let Some(file) = file { pre.scroll tabindex="0" aria-label="The scenario file" { (file) } }
             @if found.folder.is_some() {
@@ -146,6 +149,9 @@ fn sources(document: &Exploration) -> Markup {
         } }
         @for source in &document.sources {
             @for check in &source.unjudged_checks { p.note { code { (check.id) } " in " (source.name) ": " (prose(&check.reason)) } }
+            @for id in source.untested_checks() { p.note { code { (id) } " in " (source.name) ": judged in no run with faults" } }
+            @for (step, counts) in &source.tolerated_steps { p.note { code { (step) } " in " (source.name) ": " (prose(&counts.to_string())) } }
+            @for bug in &source.known { p.note { "Known, in " (plural(bug.runs, "run")) " of " (source.name) ": " code { (bug.signature) } " (" (bug.reason) ")" } }
             @for note in &source.notes { p.note { (source.name) ": " (prose(note)) } }
         }
     };

@@ -1,0 +1,53 @@
+//! A search passes only if its runs with faults have judged its checks.
+
+use super::super::tally::{Origin, Tally, Trial};
+use super::*;
+
+#[test]
+fn a_check_that_no_run_with_faults_has_judged_makes_the_search_invalid() {
+    let bench = Bench::new(Behaviours::default());
+    let search = |step: &str, despite: &str| {
+        let file = format!(
+            "process = [{{ on = 'n1', behaviour = 'sink' }}]\nstep = [{step} {{ sleep = '100ms' }}]
+            expect = [{{ id = 'ordered', history = 'order', despite = {despite} }}]"
+        );
+        bench.search(&file, 7..8)
+    };
+
+    let idle = search("", "'all'");
+    assert_eq!((idle.exit_code(), idle.findings.len()), (exit::INVALID, 0));
+    assert_prints(
+        &idle,
+        &["invalid  ordered in ", "judged in none of 1 run with faults", "an invalid search"],
+    );
+    assert!(crate::report::junit::junit(&idle).contains("<error message=\"`ordered` was judged in no run"));
+
+    let busy = search(&"{ send = { from = 'n1', to = 'sink' } },".repeat(2), "'all'");
+    assert_eq!([busy.exit_code(), search("", "[]").exit_code()], [exit::PASS; 2]);
+    assert_prints(&busy, &["ordered in ", "1 of 1 run, 1 with faults"]);
+}
+
+#[test]
+fn runs_at_a_limit_of_the_harness_are_neither_findings_nor_passes() {
+    let options = RunOptions::default();
+    let sources = [generator(|_| "step = [{ sleep = '1ms' }]".to_owned())];
+    let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
+    let passed = run::run(Arc::new(scenario), World::Sim, &options);
+    let mut limited = passed.clone();
+    limited.add(Outcome::Unsupported, "a limit of the harness", "it lacks `a_call`\nuse another".to_owned());
+
+    let mut tally = Tally::new(0, &sources);
+    for (seed, report, code) in
+        [(0, &passed, exit::PASS), (1, &limited, exit::UNSUPPORTED), (2, &limited, exit::UNSUPPORTED)]
+    {
+        tally.add(Trial {
+            source: 0,
+            seed,
+            origin: Origin::AsWritten,
+            twice: false,
+            result: Ok(report.clone()),
+        });
+        assert_eq!((tally.document.exit_code(), tally.document.findings.len()), (code, 0));
+    }
+    assert_prints(&tally.document, &["use another", "seeds 1 2", "2 runs ended at a limit of the harness"]);
+}

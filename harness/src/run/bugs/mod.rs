@@ -1,0 +1,19 @@
+//! Which bug a finding shows, and whether the scenario lists that bug as known.
+//!
+//! A wrong guess can split one bug into two findings, or hide one bug behind another. In doubt, this module splits.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `symptom` | reads the kind of a failure from its finding, and makes its signature |
+//! | `place` | names a line of code so that the name survives edits elsewhere |
+//! | `wording` | removes the data from a message |
+//! | `known` | sorts the failures of a run into known bugs, their consequences, and new bugs |
+
+mod known;
+mod place;
+mod symptom;
+mod wording;
+
+pub(crate) use known::line_to_set_aside;
+pub(super) use known::sort_out;
+pub(crate) use symptom::Signature;

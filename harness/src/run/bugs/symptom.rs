@@ -1,0 +1,152 @@
+//! Reads the kind of a failure from its finding, and makes the signature that all runs with the same bug share.
+//!
+//! A [`Finding`] is a stored format with only texts, so this file parses what the judges write. The tests of `explore` pass
+//! each kind through a real run. Users keep signatures in their files: a changed wording makes a known bug a finding again.
+
+use std::fmt;
+
+use regatta_node::history::{masked, panics};
+use regatta_scenario::document::Finding;
+use regatta_text::name_text;
+
+use super::place::Place;
+use super::wording::{first_words, last_words, without_data, without_names};
+use crate::run::play::STANDSTILL;
+use crate::run::verdict::EXITED;
+
+/// How the finding of a checker begins, unless the checker names a rule.
+const VIOLATES: &str = "the history violates";
+/// How the lines begin that the judges add below an error.
+const CONTEXT: [&str; 2] = ["before that, ", "in this run, "];
+
+/// A failure without what differs between the runs that have it. It is one printable line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Signature(String);
+
+impl Signature {
+    pub(crate) fn of(finding: &Finding) -> Self {
+        Self::with(finding, Place::in_source)
+    }
+
+    /// The signature on a machine that lacks the source of the service.
+    pub(super) fn without_source(finding: &Finding) -> Self {
+        Self::with(finding, Place::numbered)
+    }
+
+    fn with(finding: &Finding, locate: fn(&str) -> Place) -> Self {
+        let Finding { what, message, .. } = finding;
+        let (subject, detail) = match Symptom::of(finding) {
+            Symptom::Panic { place: None, message } => ("panic".to_owned(), without_data(message)),
+            Symptom::Panic { place: Some(place), message } => {
+                let place = locate(place);
+                // One `panic!` is one bug, whatever it fills in. But one `expect` can pass on different errors, after a colon.
+                let error = message.split_once(": ").map_or("", |(_, error)| error);
+                let is_fixed = place.spells_out(message) || message.starts_with("called `");
+                (format!("panic in {}", place.name), without_data(if is_fixed { error } else { message }))
+            }
+            Symptom::Error(lines) => ("error".to_owned(), without_data(&lines.join(" "))),
+            Symptom::Exit { status, output } => (without_data(&status), last_words(&status, &output)),
+            Symptom::Assertion { place } => (what.clone(), locate(place).name),
+            Symptom::Violation(details) => (what.clone(), first_words(details)),
+            // The rest says in which step, and which of several processes is the busiest.
+            Symptom::Standstill => (what.clone(), String::new()),
+            Symptom::Other if what.starts_with("always on") => {
+                (what.clone(), masked(&without_names(message)))
+            }
+            // A command's output follows the first line.
+            Symptom::Other if what.starts_with("step `run`") => {
+                (what.clone(), without_data(message.lines().next().unwrap_or_default()))
+            }
+            Symptom::Other => (what.clone(), masked(message)),
+        };
+        Self(name_text(if detail.is_empty() { subject } else { format!("{subject}: {detail}") }))
+    }
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// How a bug shows. A place is `file:line`.
+pub(super) enum Symptom<'a> {
+    /// With the first line of its message.
+    Panic {
+        place: Option<&'a str>,
+        message: &'a str,
+    },
+    /// An entry function has returned the error with these lines.
+    Error(Vec<&'a str>),
+    /// A program has ended.
+    Exit {
+        status: String,
+        output: Vec<&'a str>,
+    },
+    /// An `always!` is violated.
+    Assertion {
+        place: &'a str,
+    },
+    /// A checker or a command has refused the history with this text.
+    Violation(&'a str),
+    Standstill,
+    Other,
+}
+
+impl<'a> Symptom<'a> {
+    pub(super) fn of(finding: &'a Finding) -> Self {
+        let Finding { what, message, .. } = finding;
+        let values = finding.values.as_deref().unwrap_or_default();
+        let details = values.split_once(" s into the run: ").map_or("", |(_, details)| details);
+
+        if what == STANDSTILL {
+            Self::Standstill
+        } else if what == EXITED {
+            Self::of_end(message, values, details)
+        } else if let Some((place, message)) = panics::parse(message, values) {
+            Self::Panic { place, message }
+        } else if let Some(place) = message.strip_prefix("a handler or an effect has panicked at ") {
+            Self::Panic { place: Some(place), message: details.lines().next().unwrap_or_default() }
+        } else if let Some(place) = message.strip_prefix("`always!` is violated at ") {
+            Self::Assertion { place }
+        } else if message.starts_with(VIOLATES) {
+            Self::Violation(values)
+        } else if message.starts_with("the command fails: ") {
+            Self::Violation(own_lines(values).pop().unwrap_or(message))
+        } else {
+            Self::Other
+        }
+    }
+
+    fn of_end(message: &str, values: &'a str, error: &'a str) -> Self {
+        if !message.starts_with("a service ") {
+            // The name is that of a node, and advice follows the semicolon.
+            let status = without_names(message.split([';', '\n']).next().unwrap_or_default());
+            return Self::Exit { status, output: own_lines(values) };
+        }
+        match &own_lines(error)[..] {
+            [status, output @ ..] if status.contains("` has ended ") => {
+                Self::Exit { status: (*status).to_owned(), output: output.to_vec() }
+            }
+            error => Self::Error(error.to_vec()),
+        }
+    }
+
+    /// Whether some code of the service no longer runs after it.
+    pub(super) const fn ends_code(&self) -> bool {
+        matches!(self, Self::Panic { .. } | Self::Error(_) | Self::Exit { .. })
+    }
+}
+
+/// The lines of an error or of some output, without those that the judges have added.
+fn own_lines(text: &str) -> Vec<&str> {
+    let own = text.lines().take_while(|line| !CONTEXT.iter().any(|start| line.starts_with(start)));
+    own.filter(|line| !line.trim().is_empty()).collect()
+}
+
+/// When a failure occurred, in seconds since the start of the run, if its finding says so.
+pub(super) fn seconds_of(finding: &Finding) -> Option<f64> {
+    let line = finding.values.as_ref()?.lines().next()?;
+    let of_check = line.split_once(" s into the run").and_then(|(before, _)| before.rsplit(' ').next());
+    of_check.or_else(|| line.split_once(" panicked at ")?.1.split(' ').next())?.parse().ok()
+}

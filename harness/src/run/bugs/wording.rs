@@ -1,0 +1,134 @@
+//! Removes from a message what differs between runs with the same bug: numbers, ids, keys and temporary paths.
+
+use regatta_node::history::masked;
+use regatta_os::files::without_temporary_names;
+
+/// The characters of a message that tell bugs apart. Later ones tend to be a dump of data.
+const CHARS_MAX: usize = 200;
+/// How many words of a checker's text tell its findings apart. Later ones tend to be data.
+const WORDS_OF_CHECKER: usize = 8;
+/// How many of a program's last lines may give the reason for its end.
+const LAST_LINES: usize = 5;
+/// After these words, a number says which error it is.
+const BEFORE_CODES: [&str; 5] = ["code", "errno", "error", "signal", "status"];
+/// Words that look like hexadecimal numbers.
+const HEX_WORDS: [&str; 8] = ["add", "added", "bad", "be", "db", "dead", "fd", "feed"];
+
+/// The message on one line, with `#` for each piece of data.
+pub(super) fn without_data(message: &str) -> String {
+    let message = without_keys(&without_temporary_names(message));
+    let is_separator = |char: char| !char.is_alphanumeric() && char != '-';
+
+    let mut text = String::new();
+    let mut word_before = String::new();
+    for piece in message.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        let is_code = BEFORE_CODES.contains(&&*word_before) && word.parse::<i16>().is_ok();
+        let shown = if is_code { word.to_owned() } else { without_number(word) };
+
+        // Fractions, addresses and lists have any number of parts.
+        let list = text.trim_end_matches([' ', ',', '.', ':']);
+        if shown == "#" && list.ends_with('#') {
+            text.truncate(list.len());
+        } else {
+            text += &shown;
+        }
+        text += &piece[word.len()..];
+        if !word.is_empty() {
+            word_before = word.to_lowercase();
+        }
+    }
+    text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(CHARS_MAX).collect()
+}
+
+/// The first words of what a checker has found. One checker may find different things, such as a lost order or a double charge.
+pub(super) fn first_words(details: &str) -> String {
+    let sentence = details.split(['\n', '[', '{', '(']).next().unwrap_or_default();
+    let sentence = without_data(&without_names(sentence));
+    let words = sentence.split_whitespace().map(|word| word.trim_end_matches([',', ':', ';', '.']));
+    let words = words.filter(|word| word.chars().all(char::is_alphabetic) && !word.is_empty());
+    words.take(WORDS_OF_CHECKER).collect::<Vec<_>>().join(" ")
+}
+
+/// A text without what stands between backticks.
+pub(super) fn without_names(text: &str) -> String {
+    text.split('`').step_by(2).collect::<Vec<_>>().join("#")
+}
+
+/// The part of a program's output that most likely says why it has ended with this status.
+pub(super) fn last_words(status: &str, output: &[&str]) -> String {
+    let last = &output[output.len().saturating_sub(LAST_LINES)..];
+    let complaint = last.iter().enumerate().rev().find_map(|(index, line)| {
+        // A time and a process id usually precede the keyword.
+        let lowercase = line.to_ascii_lowercase();
+        let from = ["error", "fatal", "panic"].iter().filter_map(|word| lowercase.find(word)).min()?;
+        // Rust prints the message of a panic below its place.
+        let next = last.get(index + 1).filter(|_| line.ends_with(':')).unwrap_or(&"");
+        Some(format!("{} {next}", &line[from..]))
+    });
+    // A signal ends a program after any line.
+    let last_line = last.last().filter(|_| !status.contains("signal"));
+    without_data(complaint.as_deref().or(last_line.copied()).unwrap_or_default())
+}
+
+fn without_number(word: &str) -> String {
+    let is_digit = |char: char| char.is_ascii_digit();
+    let is_hex = word.len() > 1
+        && word.chars().all(|char| char.is_ascii_hexdigit() || char == '-')
+        && !HEX_WORDS.contains(&&*word.to_lowercase());
+    // In `utf8` or `segment-12`, the letters are no data.
+    let stem = word.trim_end_matches(is_digit);
+    if is_hex || stem.contains(is_digit) { "#".to_owned() } else { masked(word) }
+}
+
+/// Replaces a quoted word within a sentence, as in `the key "pear" is lost`. In `Corrupt("header")`, the word is the error.
+fn without_keys(message: &str) -> String {
+    let mut parts: Vec<&str> = message.split('"').collect();
+    for index in (1..parts.len()).step_by(2) {
+        let follows_word = parts[index - 1].trim_end().ends_with(char::is_alphabetic);
+        if follows_word && !parts[index].contains(' ') {
+            parts[index] = "#";
+        }
+    }
+    parts.join("\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_makes_no_other_message() {
+        for (one, other) in [
+            ("bad checksum 0a1b2c3d", "bad checksum fedcbafe"),
+            ("at 0x7f, after 12ms", "at 0xff, after 1.5s"),
+            ("no 67e55044-abcd-426f-9247-bb680e5fe0c8", "no a1a2a3a4-b1b2-c1c2-d1d2-d3d4d5d6d7d8"),
+            ("n1 lacks [1, 2, -3]", "n12 lacks [7]"),
+            ("the key \"pear\" is lost", "the key \"größe\" is lost"),
+        ] {
+            assert_eq!(without_data(one), without_data(other));
+        }
+    }
+
+    #[test]
+    fn words_and_error_codes_make_another_message() {
+        for (one, other) in [
+            ("no header", "no footer"),
+            ("bad node", "dead node"),
+            ("exit status: 1", "exit status: 2"),
+            ("Corrupt(\"header\")", "Corrupt(\"index\")"),
+            ("it says \"no header\"", "it says \"torn record\""),
+        ] {
+            assert_ne!(without_data(one), without_data(other));
+        }
+        assert_ne!(first_words("the order 7 is lost"), first_words("the order 7 is charged twice"));
+    }
+
+    #[test]
+    fn the_reason_of_a_program_is_its_last_complaint_or_else_its_last_line() {
+        let log = ["2 Jan [71] FATAL: no page 12", "2 Jan [71] shut down"];
+        assert_eq!(last_words("exit status: 1", &log), "FATAL: no page #");
+        assert_eq!(last_words("exit status: 1", &["ready", "torn record"]), "torn record");
+        assert_eq!(last_words("signal: 11", &["ready"]), "");
+    }
+}

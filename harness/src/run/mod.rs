@@ -7,7 +7,9 @@
 // Each folder uses only those after it: `bugs`; `play` and `apart`; `verdict`; `observe` and `inject`; `session`.
 mod apart;
 mod bugs;
+mod hosting;
 mod inject;
+mod limits;
 mod many;
 mod observe;
 mod play;

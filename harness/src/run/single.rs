@@ -18,13 +18,13 @@ use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
 use regatta_scenario::{Scenario, World};
 
-use super::apart;
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
 use super::session::{RunOptions, Session};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport};
 use super::watchdog::{Watched, watch};
+use super::{apart, hosting, limits};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -247,7 +247,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     });
 
     let recorder = &context.shared.recorder;
-    match watch(&context.pulse, runner.patience(), || runner.warn_of_standstill(), simulate)? {
+    match watch(&context.pulse, runner.patience(), || limits::warn(&sim, &runner), simulate)? {
         Watched::Done(played) => {
             *report = played?.expect("only a simulation that stands still is halted");
             recorder.mix(&[sim.digest()]);
@@ -258,6 +258,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             if let Some(files) = context.shared.folders.files().filter(|_| report.failure().is_some()) {
                 report.notes.extend(files.likely_causes());
             }
+            limits::judge(&sim, report);
             if !system::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
                 report.findings.clear();
                 report.add(Outcome::Unsupported, "world", world::NO_SOCKETS.to_owned());
@@ -268,6 +269,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             let explained = runner.give_up(report);
             report.notes = [sim.escapes(), sim.notes_of_threads()].concat();
             explain_unfinished(report, &context);
+            limits::judge(&sim, report);
             sim.halt();
             thread.leave();
             explained?;
@@ -393,6 +395,7 @@ fn finish(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
     report.situations.clone_from(&context.shared.instruments.observed.lock().situations);
     report.fault_points = context.shared.instruments.fired();
     report.situations.extend(of_files);
+    hosting::judge(context, report);
     if let Some(artifacts) = &mut report.artifacts {
         artifacts.keys = context.keys.take();
         artifacts.logs = backend.logs();

@@ -15,6 +15,7 @@ mod exit_recorder;
 mod exits;
 mod finder;
 mod inbox;
+mod main_end;
 mod main_thread;
 pub mod message;
 mod mixer;

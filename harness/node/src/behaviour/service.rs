@@ -13,6 +13,7 @@ use regatta_os::system::{SocketUse, threads};
 
 use super::behaviours::Behaviours;
 use super::inbox::Inbox;
+use super::main_end::Main;
 use super::main_thread::{on_own_runtime, on_own_thread};
 use super::setup::Setup;
 use crate::history::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
@@ -134,7 +135,11 @@ impl Behaviours {
     where
         F: Future<Output: MainOutput> + Send + 'static,
     {
-        self.add_service(name, move |setup| run(setup).map(MainOutput::into_result));
+        let name = name.into();
+        self.add_service(name.clone(), move |setup| {
+            let main = Main::new(&name, &setup);
+            run(setup).map(move |output| output.into_result().inspect(|()| main.has_returned()))
+        });
     }
 
     /// Like [`add_main`](Self::add_main), for a plain function that blocks, starts threads or builds its own runtime. That may
@@ -159,6 +164,8 @@ impl Behaviours {
     ///
     /// The function gets a thread of its own, which only the end of its node stops. In `sim`, that node needs `threads = true`.
     /// The world `inproc` cannot end a thread, so it does not support such a service.
+    ///
+    /// A program ends when its `main` returns. So the run is invalid if the function returns and its threads go on serving.
     pub fn add_program<R: MainOutput>(
         &mut self,
         name: impl Into<String>,
@@ -166,9 +173,11 @@ impl Behaviours {
     ) {
         let name = name.into();
         let run = Arc::new(run);
+        let behaviour = name.clone();
         self.add_entry_function(name.clone(), move |setup| {
             let run = run.clone();
-            on_own_thread(move || run(setup).into_result())
+            let main = Main::new(&behaviour, &setup);
+            on_own_thread(move || main.run(|| run(setup).into_result()))
         });
         self.programs.insert(name);
     }
@@ -177,7 +186,10 @@ impl Behaviours {
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
+        let behaviour = name.clone();
         self.add(&name, move |inbox: Inbox, setup: Setup| {
+            let now_ns = setup.shared.recorder.now_ns();
+            setup.shared.instruments.observed.lock().hosting.note_start(&behaviour, &setup.node, now_ns);
             setup.shared.instruments.note_socket(&setup.node, SocketUse::Listen);
             setup.shutdown.services.lock().insert(setup.label.clone());
             let service = run(setup.clone());

@@ -49,6 +49,10 @@ impl Shutdown {
     pub(crate) fn begin(&self) {
         self.has_begun.send_replace(true);
     }
+
+    pub(super) fn has_begun(&self) -> bool {
+        *self.has_begun.borrow()
+    }
 }
 
 impl Setup {

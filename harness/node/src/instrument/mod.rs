@@ -5,6 +5,8 @@
 
 mod arguments;
 mod declared;
+mod hook;
+mod hosting;
 mod observed;
 mod observer;
 mod panics;
@@ -13,8 +15,9 @@ mod sockets;
 
 pub use arguments::{Misread, Wanted};
 pub use declared::{Situation, declared_situations, library_situations};
+pub use hosting::Hosting;
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};
+pub(crate) use panics::{adopt_process, end_on_node, take_place};
 pub use panics::{are_panics_quiet, quieten_panics};
-pub(crate) use panics::{end_on_node, take_place};
 pub(crate) use sockets::for_the_harness;

@@ -6,6 +6,7 @@ use regatta_scenario::document::{Finding, Outcome};
 use serde::{Deserialize, Serialize};
 
 use super::arguments::ArgumentReads;
+use super::hosting::Hosting;
 
 /// The `always!` with which `regatta-entities` reports a panic that it has caught. Its place is that of the panic.
 pub(super) const ENTITY_PANICS: &str = "no entity panics";
@@ -22,6 +23,8 @@ pub struct Observed {
     pub own_sockets: BTreeSet<String>,
     #[serde(default)]
     pub arguments: ArgumentReads,
+    #[serde(default, skip_serializing_if = "Hosting::is_empty")]
+    pub hosting: Hosting,
 }
 
 /// An `always!` whose condition did not hold.
@@ -49,6 +52,7 @@ impl Observed {
     pub(crate) fn merge(&mut self, other: Self) {
         self.own_sockets.extend(other.own_sockets);
         self.arguments.merge(other.arguments);
+        self.hosting.merge(other.hosting);
         for (name, held) in other.situations {
             self.evaluated(&name, held);
         }

@@ -11,12 +11,12 @@ use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta::instrument::entities::{Note, What};
 use regatta::instrument::{Observer, Site, set_observer};
-use regatta_os::system::SocketUse;
 use regatta_os::system::start::has_crashed;
+use regatta_os::system::{SocketUse, threads};
 use regatta_scenario::random::Random;
 
 use super::observed::{ENTITY_PANICS, Observed, Violation};
-use super::panics;
+use super::{hook, panics};
 use crate::history::{Recorder, current_node};
 
 /// What the observers of a run share within one OS process.
@@ -49,6 +49,14 @@ impl Instruments {
         self.observed.lock().own_sockets.insert(node.to_owned());
         if what == SocketUse::Listen {
             self.servers.lock().insert(node.to_owned());
+            self.reclaim_panic_hook();
+        }
+    }
+
+    /// Undoes `take_hook`. This is due when a service has likely set itself up, and at the end of a run.
+    pub(crate) fn reclaim_panic_hook(&self) {
+        if hook::reclaim() {
+            self.observed.lock().hosting.has_lost_hook = true;
         }
     }
 
@@ -91,6 +99,11 @@ impl ThreadObserver {
     pub fn adopt_thread(&self) {
         set_observer(Some(Rc::new(self.clone())));
         panics::adopt_thread(self.recorder.clone());
+        hook::install();
+        // No other thread runs beside this one, so looking is harmless.
+        if threads::is_member() {
+            self.instruments.reclaim_panic_hook();
+        }
         super::sockets::adopt_thread(self.clone());
     }
 

@@ -1,13 +1,12 @@
 //! Notices the panics of tokio's tasks, which no process reports: tokio keeps them for a `JoinHandle` that no one may await.
 //!
-//! The same goes for simulated threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
+//! The same goes for a node's threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
 
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, OnceLock};
 
-use regatta_os::allocation::uncounted;
 use regatta_os::system;
 
 use crate::history::{EventKind, Recorder, current_node};
@@ -17,6 +16,8 @@ const MESSAGE_BYTES_MAX: usize = 1_000;
 
 /// Whether the panics of nodes are kept from the standard error.
 static IS_QUIET: AtomicBool = AtomicBool::new(false);
+/// Set if this OS process is one node, with the node's name.
+static ONLY_NODE: OnceLock<(Arc<Recorder>, Arc<str>)> = OnceLock::new();
 
 thread_local! {
     static RECORDER: RefCell<Option<Arc<Recorder>>> = const { RefCell::new(None) };
@@ -30,31 +31,49 @@ struct Panic {
     message: String,
 }
 
+impl Panic {
+    fn of(info: &PanicHookInfo<'_>) -> Self {
+        let message = info.payload_as_str().unwrap_or_default();
+        Self {
+            place: info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default(),
+            message: message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned(),
+        }
+    }
+}
+
 /// Records the panics of tasks on this thread from now on.
 pub(super) fn adopt_thread(recorder: Arc<Recorder>) {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let before = panic::take_hook();
-        panic::set_hook(Box::new(move |panic| {
-            if system::start::has_crashed() {
-                return;
-            }
-            if system::start::is_killed() {
-                let message = panic.payload_as_str().unwrap_or_default();
-                return tracing::info!(
-                    panic = message,
-                    "a destructor has panicked, which a real crash would not have run"
-                );
-            }
-            let recorder = RECORDER.try_with(|recorder| recorder.borrow().clone()).ok().flatten();
-            recorder.iter().for_each(|recorder| record(recorder, panic));
-            if recorder.is_none() || !are_panics_quiet() {
-                // Whether this prints a backtrace depends on the host, so it is no part of the run.
-                uncounted(|| system::real(|| before(panic)));
-            }
-        }));
-    });
     RECORDER.set(Some(recorder));
+}
+
+/// This OS process is one node, so the panics of all threads that it starts are that node's.
+pub(crate) fn adopt_process(recorder: Arc<Recorder>, node: Arc<str>) {
+    ONLY_NODE.get_or_init(|| (recorder, node));
+}
+
+/// Records a panic of this thread. Returns whether it would have happened on a real machine.
+pub(super) fn notice(info: &PanicHookInfo<'_>) -> bool {
+    if system::start::has_crashed() {
+        return false;
+    }
+    if system::start::is_killed() {
+        let message = info.payload_as_str().unwrap_or_default();
+        tracing::info!(panic = message, "a destructor has panicked, which a real crash would not have run");
+        return false;
+    }
+
+    if let Some(recorder) = recorder() {
+        record(&recorder, info);
+    } else if let Some((recorder, node)) = ONLY_NODE.get() {
+        let Panic { place, message } = Panic::of(info);
+        recorder.record(EventKind::TaskPanicked { node: Some(node.to_string()), place, message });
+    }
+    true
+}
+
+/// Whether a panic of this thread goes to the standard error.
+pub(super) fn is_printed() -> bool {
+    recorder().is_none() || !are_panics_quiet()
 }
 
 /// Keeps thousands of runs from printing the same panic. The findings have the messages.
@@ -84,12 +103,12 @@ pub(crate) fn take_place(message: &str) -> Option<String> {
     LAST.take().filter(|last| message.starts_with(&last.message)).map(|last| last.place)
 }
 
+fn recorder() -> Option<Arc<Recorder>> {
+    RECORDER.try_with(|recorder| recorder.borrow().clone()).ok().flatten()
+}
+
 fn record(recorder: &Recorder, info: &PanicHookInfo<'_>) {
-    let message = info.payload_as_str().unwrap_or_default();
-    let panic = Panic {
-        place: info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default(),
-        message: message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned(),
-    };
+    let panic = Panic::of(info);
     let _thread_ends = LAST.try_with(|last| last.replace(Some(panic.clone())));
 
     if regatta::actor::current().is_none()

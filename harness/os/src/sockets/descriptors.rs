@@ -37,6 +37,9 @@ pub(crate) enum Descriptor {
 pub(crate) struct PipeId(u64);
 
 impl PipeId {
+    /// All Unix sockets with an address share it, because only the kernel knows which two are connected. Pipes count from 1.
+    pub(crate) const UNIX: Self = Self(0);
+
     pub(crate) const fn key(self) -> Key {
         Key::Pipe(self.0)
     }
@@ -149,6 +152,10 @@ impl Descriptors {
         let numbers: Vec<RawFd> =
             self.all.iter().filter(|(_, it)| is_unused(it)).map(|(number, _)| *number).collect();
         numbers.into_iter().for_each(|number| self.remove(number));
+    }
+
+    pub(crate) fn unix_sockets(&self) -> impl Iterator<Item = RawFd> {
+        self.all.iter().filter(|(_, it)| **it == Descriptor::Pipe(PipeId::UNIX)).map(|(number, _)| *number)
     }
 
     pub(super) fn has(&self, descriptor: Descriptor) -> bool {

@@ -1,7 +1,7 @@
 //! The clocks, the randomness and the sockets of the operating system, which a simulation replaces on its own threads.
 //!
 //! A program that contains the harness defines functions of the C library itself, so the standard library and every crate get
-//! those. With glibc they are about 130, among them `read`, `write`, `close`, `ioctl` and `syscall`. On a thread that has
+//! those. With glibc they are about 140, among them `read`, `write`, `close`, `ioctl` and `syscall`. On a thread that has
 //! not [entered](enter) a simulation, they pass the call on. A call that closes a simulated socket also tells its simulation,
 //! and a call that changes a file tells [the model of its disk](crate::files).
 //!
@@ -12,6 +12,7 @@
 //! | `symbols` | those functions |
 //! | `start` | the start of a node to which a thread belongs |
 //! | `threads` | what a thread that takes turns does instead of blocking |
+//! | `family` | the threads that descend from a `main` |
 //! | `slot` | keeps alive what a thread belongs to |
 //! | `escape` | what a simulation does not control |
 
@@ -21,6 +22,7 @@
 )]
 
 mod escape;
+pub mod family;
 mod slot;
 pub mod start;
 // A second definition cannot be linked beside a static C library.
@@ -45,6 +47,7 @@ use regatta_types::random::Random;
 pub use self::escape::{Escape, Escapes};
 use self::slot::Slot;
 use crate::sockets::Sockets;
+use crate::threads::{Limit, Threads};
 
 /// Whether `epoll` and sockets are defined again. Only then does each simulated node have a tokio runtime and sockets of its own.
 pub const HAS_SOCKETS: bool = cfg!(all(shared_glibc, not(regatta_portable)));
@@ -174,6 +177,23 @@ pub fn release_file_locks(_start: &start::Start) {
 pub fn probe_for_spin_lock(_kernel_id: i32) {
     #[cfg(all(shared_glibc, not(regatta_portable)))]
     symbols::threads::spin_locks::probe(_kernel_id);
+}
+
+/// The call of the kernel in which a thread keeps its turn, while the simulation stands still. Looking takes half a second.
+///
+/// If the run is given up, the result has that thread's stack, and the thread never goes on.
+pub fn blocking_call(_threads: &Threads, _is_given_up: bool) -> Option<Limit> {
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    let call = symbols::threads::blocked::find(_threads, _is_given_up);
+    #[cfg(not(all(shared_glibc, not(regatta_portable))))]
+    let call = None;
+    call
+}
+
+/// Closes the Unix sockets that the threads of a node have left. Their numbers stay in use.
+pub fn close_unix_sockets(_start: &start::Start) {
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    symbols::sockets::unix::close_all(_start);
 }
 
 /// Sets `errno` to what it was.

@@ -21,6 +21,8 @@ pub struct Start {
     pub ahead_ns: AtomicU64,
     /// Whether it has crashed.
     pub life: Life,
+    /// The Unix sockets for which its threads wait in virtual time, each with its inode.
+    pub(super) unix_sockets: Mutex<LiteMap<RawFd, u64>>,
     /// Set if its threads take turns.
     pub threads: Option<NodeThreads>,
     /// The descriptors that those threads have given to `flock`, each with its inode.

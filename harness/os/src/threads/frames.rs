@@ -86,6 +86,7 @@ const HIDDEN_CRATES: &[&str] = &[
     "parking_lot",
     "parking_lot_core",
     "lock_api",
+    "rustix",
 ];
 /// The same of the C library.
 const HIDDEN_FUNCTIONS: &[&str] = &[

@@ -45,11 +45,7 @@ pub(super) fn name(name: Option<&str>) -> String {
 }
 
 /// An entry for each place at which threads are. Those in the service's own code come first.
-pub(super) fn text(threads: Vec<Listed>, has_ended_threads: bool) -> String {
-    let waits_in_static = threads
-        .iter()
-        .any(|thread| matches!(thread.activity, Activity::Waits { reason: Reason::StaticLock, .. }));
-
+pub(super) fn text(threads: Vec<Listed>) -> String {
     let mut entries: Vec<Entry> = Vec::new();
     for thread in threads {
         let frames = thread.backtrace.as_ref().map(|it| of_service(&it.to_string())).unwrap_or_default();
@@ -72,9 +68,6 @@ pub(super) fn text(threads: Vec<Listed>, has_ended_threads: bool) -> String {
         let more = entries.len() - ENTRIES_MAX;
         let places = if more == 1 { "place" } else { "places" };
         let _never = writeln!(text, "and threads at {more} more {places}");
-    }
-    if waits_in_static && has_ended_threads {
-        text += "a crashed node may still hold that `static`, which a real crash would have reset\n";
     }
     text
 }

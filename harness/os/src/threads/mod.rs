@@ -10,11 +10,13 @@
 //! | `preemption` | draws where a thread loses its turn, and how long it starves |
 //! | `turns` | passes the turn between real threads |
 //! | `listing` | says where the threads wait |
+//! | `limits` | a call that is not modelled |
 //! | `frames` | picks the frames of a backtrace that a listing shows |
 
 #![forbid(unsafe_code)]
 
 mod frames;
+mod limits;
 mod listing;
 mod preemption;
 mod scheduler;
@@ -23,9 +25,10 @@ mod tests;
 mod turns;
 mod wait;
 
+pub use limits::{Holder, Limit};
 pub use preemption::Preemption;
 pub(crate) use preemption::Slice;
 pub(crate) use scheduler::{GroupId, Interruption, Scope, ThreadId, Turn};
-pub use turns::Threads;
 pub(crate) use turns::is_scheduling;
+pub use turns::{STATIC_REMEDY, Threads};
 pub(crate) use wait::{Key, Reason, Wait, Wakeup};

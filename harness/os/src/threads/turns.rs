@@ -17,10 +17,11 @@ use std::time::Duration;
 
 use regatta_types::random::Random;
 
+use super::limits::{Holder, Limit};
 use super::listing::{self, Activity, Listed};
 use super::preemption::Preemption;
 use super::scheduler::{GroupId, Interruption, Scheduler, Scope, ThreadId, Turn};
-use super::wait::{Key, Wait};
+use super::wait::{Key, Reason, Wait};
 use crate::allocation::uncounted;
 
 thread_local! {
@@ -65,6 +66,9 @@ struct State {
     /// Waits until the thread that has just ended is gone.
     await_exit: Option<Box<dyn FnOnce() + Send>>,
     notes: BTreeSet<String>,
+    /// The first call that is not modelled. Later calls may follow from it.
+    limit: Option<Limit>,
+    may_probe: bool,
 }
 
 struct Member {
@@ -108,6 +112,8 @@ impl Threads {
             spare_gates: Vec::new(),
             await_exit: None,
             notes: BTreeSet::new(),
+            limit: None,
+            may_probe: true,
         };
         Self {
             state: Mutex::new(state),
@@ -286,6 +292,13 @@ impl Threads {
         self.with(|mut state| state.member(id).name = Some(name));
     }
 
+    /// The calling thread, which has the turn, makes a call that is not modelled.
+    pub(crate) fn note_limit(&self, call: &str, remedy: &'static str) {
+        let Some(caller) = self.holder().filter(|_| self.limit().is_none()) else { return };
+        let backtrace = Some(Arc::new(Backtrace::force_capture()));
+        self.with(|mut state| state.limit = Some(Limit { call: call.to_owned(), remedy, caller, backtrace }));
+    }
+
     pub(crate) fn begin(&self, id: ThreadId) -> Turn {
         self.with(|state| self.sleep(state, id).own_turn())
     }
@@ -433,7 +446,11 @@ impl Threads {
         let turns = state.turns;
         let state =
             self.simulation_gate.wait_timeout(state, PROBE_EVERY).unwrap_or_else(PoisonError::into_inner).0;
-        if state.turns == turns && state.spin_of_holder().is_none() && state.scheduler.has_alternative() {
+        if state.may_probe
+            && state.turns == turns
+            && state.spin_of_holder().is_none()
+            && state.scheduler.has_alternative()
+        {
             state.members.get(&state.holder()).and_then(|member| member.kernel_id).map(self.probe);
         }
         state
@@ -448,10 +465,28 @@ impl Threads {
 impl Threads {
     /// The node and the name of the thread that has the turn, unless that is the simulation's.
     pub fn running(&self) -> Option<(Arc<str>, String)> {
+        self.holder().map(|holder| (holder.node, holder.name))
+    }
+
+    pub(crate) fn holder(&self) -> Option<Holder> {
         self.with(|state| {
             let member = state.members.get(&state.holder())?;
-            Some((state.nodes[&member.group].clone(), listing::name(member.name.as_deref())))
+            let name = listing::name(member.name.as_deref());
+            Some(Holder { node: state.nodes[&member.group].clone(), name, kernel_id: member.kernel_id })
         })
+    }
+
+    /// The first call that a thread has made although it is not modelled.
+    pub fn limit(&self) -> Option<Limit> {
+        self.with(|state| state.limit.clone())
+    }
+
+    /// Looks at the thread that has the turn. Meanwhile it gets no probe, which would wake it from a call of the kernel.
+    pub(crate) fn without_probes<T>(&self, look: impl FnOnce() -> T) -> T {
+        self.with(|mut state| state.may_probe = false);
+        let seen = look();
+        self.with(|mut state| state.may_probe = true);
+        seen
     }
 
     /// What limits the worth of the run, each as a sentence.
@@ -461,7 +496,7 @@ impl Threads {
 
     /// Says what the threads of the running nodes do, and where. The caller's clock must be the real one.
     pub fn list(&self) -> String {
-        let (listed, has_ended_threads) = self.with(|mut state| {
+        let listed = self.with(|mut state| {
             let is_alive = |member: &Member| !state.ended.contains(&member.group);
             let ids: Vec<ThreadId> =
                 state.members.iter().filter(|(_, it)| is_alive(it)).map(|(id, _)| *id).collect();
@@ -472,9 +507,10 @@ impl Threads {
                 (state, backtrace) = self.backtrace(state, id);
                 listed.extend(state.listed(id, backtrace));
             }
-            (listed, !state.ended.is_empty())
+            state.note_static_lock(&listed);
+            listed
         });
-        listing::text(listed, has_ended_threads)
+        listing::text(listed)
     }
 
     /// A thread can only trace its own stack, so this asks it to. The thread that runs cannot be asked, nor can a thread
@@ -551,9 +587,21 @@ impl State {
         let [waker, ended] = [waker, ended].map(|id| &self.members[&id]);
         self.notes.insert(format!(
             "`{}` has tried to wake a thread that has ended with an earlier start of `{}`; \
-             a pool of threads or a lock in a `static` outlives a crash only in the simulator",
+             a pool of threads or a lock in a `static` outlives a crash only in the simulator; {STATIC_REMEDY}",
             self.nodes[&waker.group], self.nodes[&ended.group]
         ));
+    }
+
+    fn note_static_lock(&mut self, listed: &[Listed]) {
+        let waiter = listed
+            .iter()
+            .find(|it| matches!(it.activity, Activity::Waits { reason: Reason::StaticLock, .. }));
+        if let Some(Listed { node, .. }) = waiter.filter(|_| !self.ended.is_empty()) {
+            self.notes.insert(format!(
+                "`{node}` waits for a lock in a `static`; a crashed node may still hold that `static`, \
+                 which a real crash would have reset; {STATIC_REMEDY}"
+            ));
+        }
     }
 
     fn listed(&self, id: ThreadId, backtrace: Option<Backtrace>) -> Option<Listed> {
@@ -575,6 +623,9 @@ impl State {
     }
 }
 
+/// What to do about a `static` that outlives its node. It may be private to a library.
+pub const STATIC_REMEDY: &str =
+    "give each start a value of its own, or use `--world process`, where each start is a new program";
 /// How far the clocks of a node may get ahead while the simulation's thread waits. If the threads have not ended its wait by then,
 /// they need the network, and only their periodic work would go on.
 const AHEAD_NS_MAX: u64 = 60_000_000_000;

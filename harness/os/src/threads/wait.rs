@@ -40,6 +40,7 @@ pub(crate) enum Reason {
     Events,
     FileLock,
     Join,
+    Signal,
     Sleep,
     Sync,
 }
@@ -61,6 +62,7 @@ impl Reason {
             Self::Events => "waits for events",
             Self::FileLock => "waits for the lock of a file",
             Self::Join => "waits for a thread to end",
+            Self::Signal => "waits for a signal",
             Self::Sleep => "sleeps",
             Self::Sync => "syncs a file",
         }

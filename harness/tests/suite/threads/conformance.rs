@@ -19,7 +19,7 @@ use std::{ptr, thread};
 use regatta_harness::behaviour::Setup;
 
 /// Long enough to be told from no wait, and not a whole number of ticks.
-const WAIT: Duration = Duration::from_micros(20_300);
+pub(super) const WAIT: Duration = Duration::from_micros(20_300);
 
 pub(super) fn run(setup: Setup) -> io::Result<()> {
     let calls = Calls(setup);
@@ -35,32 +35,32 @@ pub(super) fn run(setup: Setup) -> io::Result<()> {
     Ok(())
 }
 
-struct Calls(Setup);
+pub(super) struct Calls(pub(super) Setup);
 
 /// A value of C that threads share.
-struct Shared<T>(UnsafeCell<T>);
+pub(super) struct Shared<T>(UnsafeCell<T>);
 
 // SAFETY: only the functions of C that are made for that use it.
 unsafe impl<T> Sync for Shared<T> {}
 
 impl<T> Shared<T> {
-    fn zeroed() -> Self {
+    pub(super) fn zeroed() -> Self {
         // SAFETY: zeros are glibc's initialiser for each of these types.
         Self(UnsafeCell::new(unsafe { std::mem::zeroed() }))
     }
 
-    const fn get(&self) -> *mut T {
+    pub(super) const fn get(&self) -> *mut T {
         self.0.get()
     }
 }
 
 impl Calls {
-    fn note(&self, what: &str, result: impl Debug) {
+    pub(super) fn note(&self, what: &str, result: impl Debug) {
         self.0.record("result", &format!("{what}: {result:?}"));
     }
 
     /// Notes the result of a call that has to take [`WAIT`] at least.
-    fn waits<T: Debug>(&self, what: &str, call: impl FnOnce() -> T) {
+    pub(super) fn waits<T: Debug>(&self, what: &str, call: impl FnOnce() -> T) {
         let begun = Instant::now();
         let result = call();
         // The kernel counts the timeouts of sockets in jiffies, of which the first may be short.
@@ -446,6 +446,6 @@ impl Calls {
     }
 }
 
-fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
+pub(super) fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
     result.map_err(|error| error.kind())
 }

@@ -2,7 +2,12 @@
 
 #[cfg(target_os = "linux")]
 mod conformance;
+mod hosted;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
+mod rarer_waits;
 mod services;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
+mod unmodelled;
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -10,6 +15,11 @@ use std::time::{Duration, Instant};
 
 use regatta_harness::behaviour::Behaviours;
 
+pub(crate) use self::hosted::{
+    a_failure_at_the_second_start_names_a_static_as_its_likely_cause,
+    a_panic_counts_once_in_every_world_although_the_service_has_a_hook,
+    a_run_is_invalid_if_threads_serve_after_their_main_has_returned,
+};
 use super::conformance::under_valgrind;
 use super::sockets::recorded;
 use crate::{Project, ended};
@@ -17,6 +27,13 @@ use crate::{Project, ended};
 pub(crate) fn add(behaviours: &mut Behaviours) {
     #[cfg(target_os = "linux")]
     behaviours.add_program("calls of threads", conformance::run);
+    #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
+    {
+        behaviours.add_program("rarer waits", rarer_waits::run);
+        behaviours.add_program("unmodelled", unmodelled::make_call);
+        behaviours.add_program("only instance", unmodelled::only_instance);
+    }
+    hosted::add(behaviours);
     services::add(behaviours);
     if std::env::var_os(WITH_OUTSIDE).is_some() {
         LazyLock::force(&services::OUTSIDE);
@@ -27,6 +44,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
 const WITH_OUTSIDE: &str = "REGATTA_TEST_WITH_OUTSIDE";
 const SEEDED: &str = "task_order = 'seeded'";
 const PINGER: &str = "{ on = 'client', behaviour = 'pinger', count = 2, args = { every_ms = 50 } }";
+const UNTIL_DONE: &str = "step = [{ await = \"'done' in nodes[0].states\", within = '30s' }]";
 const EXPLAINED: &str = "regatta run --seed 1 --explain --report out";
 
 /// The node `n` runs this behaviour, and `client` runs these processes.
@@ -74,6 +92,55 @@ pub(crate) fn threads_locks_and_timed_waits_give_the_results_of_the_kernel() {
         assert!(!output.contains("real") && !output.contains("which is not simulated"), "{output}");
     }
     with_calls(SEEDED).suite("regatta run --seeds 2..8", 0);
+}
+
+pub(crate) fn rarer_waits_and_unix_sockets_give_the_results_of_the_kernel() {
+    let kernel = hosted::project("rarer waits", "", UNTIL_DONE);
+    kernel.suite(&format!("{EXPLAINED} --world process"), 0);
+    let real = recorded(&kernel, "process", "result");
+    assert!(real.len() > 35, "{real:#?}");
+
+    for keys in ["", SEEDED] {
+        let project = hosted::project("rarer waits", "", &format!("{keys}\n{UNTIL_DONE}"));
+        project.suite(&format!("{EXPLAINED} --twice"), 0);
+        assert_eq!(recorded(&project, "sim", "result"), real, "{keys}");
+    }
+}
+
+pub(crate) fn the_unix_sockets_of_a_node_end_with_it() {
+    let steps = "step = [{ sleep = '1s' }, { restart = { node = 'n' } }, { sleep = '1s' }]";
+    let project = hosted::project("only instance", "", steps);
+    project.suite(&format!("{EXPLAINED} --twice"), 0);
+    assert_eq!(recorded(&project, "sim", "note"), ["listens"; 2]);
+}
+
+pub(crate) fn a_call_that_is_not_modelled_is_named_with_its_stack_and_neither_fails_nor_passes() {
+    let check = |way, call, remedy| {
+        let project = hosted::project("unmodelled", way, &format!("timeout = '5s'\n{UNTIL_DONE}"));
+        let output = project.suite("regatta run", 69);
+        for words in ["a limit of the harness", &format!("the simulator does not model `{call}`"), remedy] {
+            assert!(output.contains(words), "{words}: {output}");
+        }
+        let stack = output.lines().skip_while(|line| !line.contains("on `n` has made the call")).skip(1);
+        assert!(
+            stack.take_while(|line| line.contains("|     in ")).any(|frame| frame.contains("unmodelled")),
+            "{output}"
+        );
+        assert!(!output.contains("no standstill"), "{output}");
+    };
+    // Half of them stand still for seconds, without any work.
+    std::thread::scope(|scope| {
+        for (way, call, remedy) in [
+            ("cancel", "pthread_cancel", "a flag or a channel"),
+            ("kill", "pthread_kill", "a flag or a channel"),
+            ("timer", "timerfd_settime", "a sleep or a timeout"),
+            ("barrier", "futex", "the standard library"),
+            ("flock", "flock", "`File::lock`"),
+            ("record lock", "fcntl", "`File::lock`"),
+        ] {
+            scope.spawn(move || check(way, call, remedy));
+        }
+    });
 }
 
 pub(crate) fn memcheck_finds_no_error_while_threads_take_turns() {
@@ -176,6 +243,7 @@ pub(crate) fn the_report_of_a_node_that_stops_answering_says_where_its_threads_w
     assert!(output.contains("`main` waits for a lock in a `static`"), "{output}");
     assert!(output.contains("a crashed node may still hold that `static`"), "{output}");
     let output = asked("static pool", restart).suite("regatta run", 1);
+    assert!(output.contains("give each start a value of its own"), "{output}");
     assert!(
         output.contains("`n` has tried to wake a thread that has ended with an earlier start of `n`"),
         "{output}"
@@ -183,11 +251,14 @@ pub(crate) fn the_report_of_a_node_that_stops_answering_says_where_its_threads_w
 }
 
 pub(crate) fn a_thread_that_spins_or_blocks_out_of_sight_is_named_within_seconds() {
-    for service in ["spins", "blocks"] {
+    for (service, code, words) in [
+        ("spins", 1, ["the thread `stubborn` on n, which spins", "add the crate with the loop to `preempt`"]),
+        ("blocks", 69, ["the thread `stubborn` on `n` has made the call", "a limit of the harness"]),
+    ] {
         let begun = Instant::now();
         let output =
-            project(service, "", "timeout = '5s'\nstep = [{ sleep = '1s' }]").suite("regatta run", 1);
-        assert!(output.contains("the thread `stubborn` on n, which spins, or blocks in a call"), "{output}");
+            project(service, "", "timeout = '5s'\nstep = [{ sleep = '1s' }]").suite("regatta run", code);
+        assert!(words.iter().all(|words| output.contains(words)), "{output}");
         assert!(begun.elapsed() < Duration::from_secs(60));
     }
 }

@@ -220,7 +220,10 @@ impl Agent {
             NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
             NodeCommand::Label { process } => reply(self.context.shared.registry.label_in_runtime(process)),
-            NodeCommand::Check => reply(self.checks.run(&self.node, &self.setup).await),
+            NodeCommand::Check => {
+                self.setup.shared.instruments.reclaim_panic_hook();
+                reply(self.checks.run(&self.node, &self.setup).await)
+            }
             NodeCommand::Network(network) => {
                 self.platform.set_network(network);
                 reply(())

@@ -214,6 +214,7 @@ fn start(
 fn observed_runtime(context: &RunContext, launch: &NodeLaunch) -> std::io::Result<tokio::runtime::Runtime> {
     let observer = ThreadObserver { starts_before: launch.before, ..context.observer() };
     let name = Arc::from(context.scenario.nodes[launch.index].name.as_str());
+    crate::instrument::adopt_process(observer.recorder.clone(), Arc::clone(&name));
     let adopt_thread = move || {
         enter_for_good(&name);
         observer.adopt_thread();

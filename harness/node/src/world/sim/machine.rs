@@ -278,6 +278,7 @@ impl Machine {
 
         if let Some(node) = &self.start.threads {
             node.threads.end_group(node.group);
+            system::close_unix_sockets(&self.start);
             system::release_file_locks(&self.start);
         }
     }

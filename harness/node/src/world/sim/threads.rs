@@ -121,6 +121,11 @@ impl Sim {
             .inspect(|threads| real(|| threads.all.settle(self.now_ns())));
     }
 
+    /// The threads of all nodes, if any node has the key `threads`.
+    pub fn threads(&self) -> Option<&Threads> {
+        self.threads.get().map(|threads| &*threads.all)
+    }
+
     /// Says what the threads of the running nodes do, and where.
     pub(super) fn list_threads(&self) -> String {
         self.threads.get().map(|threads| real(|| threads.all.list())).unwrap_or_default()

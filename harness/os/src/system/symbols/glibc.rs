@@ -8,7 +8,7 @@ use libc::{clockid_t, timespec};
 
 use super::posix::{clock_gettime, fill, original, simulated, to_duration, to_timespec};
 use crate::system::{Simulated, threads};
-use crate::threads::{Reason, is_scheduling};
+use crate::threads::{Key, Reason, is_scheduling};
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_nanosleep(
@@ -89,6 +89,19 @@ unsafe extern "C" fn syscall(
             let wakes_all = simulated(|system| system.wakes(a as usize)) == Some(true);
             let in_kernel = || if wakes_all { call(c_int::MAX.into(), d).min(c) } else { call(c, d) };
             Some(threads::wake_futex(a as usize, c as c_int, in_kernel))
+        }
+        (
+            libc::SYS_futex,
+            operation @ (libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE | libc::FUTEX_WAKE_OP),
+        ) => {
+            // The kernel compares or changes the values. Waiters that it would move, or wake on a condition, are simply woken:
+            // futex(2) tells each waiter to expect a wake-up without a cause.
+            let second = if operation == libc::FUTEX_WAKE_OP { e } else { a };
+            let wake = |address, count| {
+                threads::wake(Key::Address(address as usize), count as u32 as usize) as c_long
+            };
+            let in_kernel = call(c, d);
+            Some(if in_kernel < 0 { in_kernel } else { in_kernel + wake(a, c) + wake(second, d) })
         }
         #[cfg(all(shared_glibc, not(regatta_portable)))]
         // SAFETY: the caller answers for the arguments.

@@ -10,6 +10,6 @@ mod posix;
 #[cfg(all(shared_glibc, not(regatta_portable)))]
 mod redefine;
 #[cfg(all(shared_glibc, not(regatta_portable)))]
-mod sockets;
+pub(super) mod sockets;
 #[cfg(all(shared_glibc, not(regatta_portable)))]
 pub(super) mod threads;

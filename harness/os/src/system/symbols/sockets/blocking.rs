@@ -10,6 +10,7 @@ use super::addresses::{AddressIn, AddressOut};
 use super::undecided::is_blocking;
 use super::{Answer, Call, in_simulation, transfer};
 use crate::sockets::{Descriptor, LOOK_EVERY, Protocol};
+use crate::system::symbols::threads::family;
 use crate::system::threads;
 use crate::threads::{Key, Reason, Wait};
 
@@ -71,6 +72,9 @@ pub(super) fn transfer(
     flags: c_int,
     mut act: impl FnMut(&mut Call<'_>) -> Answer,
 ) -> Answer {
+    if direction == Direction::Out {
+        family::writes(number);
+    }
     let may_block = || flags & libc::MSG_DONTWAIT == 0 && threads::is_member() && is_blocking(number);
     if !threads::are_in_use() {
         return in_simulation(act);
@@ -101,7 +105,8 @@ pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: Addr
     let send = |parts: &[iovec]| {
         // SAFETY: as the caller says.
         transfer(number, Direction::Out, flags, |call| unsafe {
-            call.send(number, parts, flags, to).or_else(|| call.send_to_pipe(number, parts, flags))
+            call.send(number, parts, flags, to)
+                .or_else(|| to.is_none().then(|| call.send_to_pipe(number, parts, flags))?)
         })
     };
     complete(number, parts, flags, send(parts), send)

@@ -10,7 +10,7 @@ use rustix::net::{SocketAddrAny, SocketAddrUnix, getpeername, getsockname};
 
 use super::blocking::{Attempt, Blocked, retry};
 use super::{Answer, Call, checked, done, in_simulation};
-use crate::sockets::{Descriptor, PollerId, Readiness, Registration};
+use crate::sockets::{Descriptor, PipeId, PollerId, Readiness, Registration};
 use crate::system::{Escape, threads};
 use crate::threads::Reason;
 
@@ -23,9 +23,8 @@ pub(super) unsafe fn wait(
     number: c_int,
     events: *mut epoll_event,
     count_max: c_int,
-    timeout_ms: c_int,
+    timeout: Option<Duration>,
 ) -> Answer {
-    let timeout = timeout_ms.try_into().ok().map(Duration::from_millis);
     // SAFETY: as the caller says.
     let take = |call: &mut Call<'_>| unsafe { call.take_events(number, events, count_max, timeout) };
     if !threads::is_on_node() {
@@ -84,7 +83,7 @@ impl Call<'_> {
             Some(Descriptor::Undecided(_)) => self.make_simulated(number),
             // While it is built, a runtime registers its waker and its pipe for signals.
             _ if operation != libc::EPOLL_CTL_ADD || self.sockets.pollers.building.is_some() => return None,
-            Some(Descriptor::Pipe(_)) if is_for_threads => return None,
+            Some(Descriptor::Pipe(pipe)) if is_for_threads && pipe != PipeId::UNIX => return None,
             // tokio's pipe for signals is older than the node, and no signal is simulated.
             None if is_for_threads && is_pair_of_sockets(number) => return None,
             _ => {

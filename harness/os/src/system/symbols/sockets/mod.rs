@@ -9,6 +9,7 @@
 //! | `epoll`, `poll` | wait for several descriptors |
 //! | `blocking` | lets a thread wait for one descriptor |
 //! | `pipes` | the descriptors whose bytes stay in the kernel |
+//! | `unix` | the same for Unix sockets with an address |
 //! | `host` | the processors, and the wall clock of C code |
 //! | `names` | host names |
 //! | `undecided` | makes a new socket simulated, or real for good |
@@ -26,6 +27,7 @@ mod pipes;
 mod poll;
 mod transfer;
 mod undecided;
+pub(in crate::system) mod unix;
 
 use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_ulong, c_void};
 use std::time::Duration;
@@ -42,7 +44,7 @@ use self::addresses::{AddressIn, AddressOut};
 use self::blocking::Direction;
 pub(super) use self::pipes::starts_program;
 use super::files;
-use super::posix::{real_socket, simulated, to_duration};
+use super::posix::{real_socket, simulated};
 use super::redefine::{Answer, checked, fail, redefine};
 use crate::sockets::Sockets;
 use crate::system::{Escape, Simulated, SocketUse, WATCHER, start};
@@ -113,20 +115,27 @@ extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
 
 redefine! {
     fn bind(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
+        super::threads::family::binds(number);
+        unix::binds(number);
         in_simulation(|call| call.bind(number, AddressIn::new(address, length)))
     }
     fn listen(number: c_int, backlog: c_int) -> c_int {
         WATCHER.get().into_iter().for_each(|watcher| (watcher.note)(SocketUse::Listen));
+        unix::listens(number);
         in_simulation(|call| call.listen(number, backlog))
     }
     fn connect(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
-        blocking::connect(number, AddressIn::new(address, length))
+        blocking::connect(number, AddressIn::new(address, length)).or_else(|| unix::connect(number, address, length))
     }
     fn accept(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
-        blocking::transfer(number, Direction::In, 0, |call| call.accept(number, AddressOut::new(address, length), 0))
+        blocking::transfer(number, Direction::In, 0, |call| {
+            call.accept(number, AddressOut::new(address, length), 0).or_else(|| call.accept_unix(number, address, length, 0))
+        })
     }
     fn accept4(number: c_int, address: *mut sockaddr, length: *mut socklen_t, flags: c_int) -> c_int {
-        blocking::transfer(number, Direction::In, 0, |call| call.accept(number, AddressOut::new(address, length), flags))
+        blocking::transfer(number, Direction::In, 0, |call| {
+            call.accept(number, AddressOut::new(address, length), flags).or_else(|| call.accept_unix(number, address, length, flags))
+        })
     }
     fn getsockname(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
         in_simulation(|call| call.local_address(number, AddressOut::new(address, length)))
@@ -240,20 +249,30 @@ redefine! {
         in_simulation(|call| call.control_poller(poller, operation, number, event.as_ref().copied()))
     }
     fn epoll_wait(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout_ms: c_int) -> c_int {
-        epoll::wait(poller, events, count_max, timeout_ms)
+        epoll::wait(poller, events, count_max, timeout_ms.try_into().ok().map(Duration::from_millis))
     }
     // No signal is simulated, so a mask of signals changes nothing.
     fn epoll_pwait(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout_ms: c_int, mask: *const sigset_t) -> c_int {
-        epoll::wait(poller, events, count_max, timeout_ms)
+        epoll::wait(poller, events, count_max, timeout_ms.try_into().ok().map(Duration::from_millis))
+    }
+    fn epoll_pwait2(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout: *const timespec, mask: *const sigset_t) -> c_int {
+        poll::with_timeout(timeout.as_ref(), |timeout| epoll::wait(poller, events, count_max, timeout)).or_else(|| {
+            // glibc has this function only since 2.35. The last argument is the size of the kernel's set of signals.
+            let result = libc::syscall(libc::SYS_epoll_pwait2, poller, events, count_max, timeout, mask, size_of::<u64>());
+            Some(checked(result as c_int).map(|count| count as isize))
+        })
     }
     fn poll(polled: *mut pollfd, count: nfds_t, timeout_ms: c_int) -> c_int {
         poll::poll(poll::list(polled, count), timeout_ms.try_into().ok().map(Duration::from_millis))
     }
     fn ppoll(polled: *mut pollfd, count: nfds_t, timeout: *const timespec, mask: *const sigset_t) -> c_int {
-        poll::poll(poll::list(polled, count), timeout.as_ref().copied().map(to_duration))
+        poll::with_timeout(timeout.as_ref(), |timeout| poll::poll(poll::list(polled, count), timeout))
     }
     fn select(count: c_int, read: *mut fd_set, write: *mut fd_set, except: *mut fd_set, timeout: *mut timeval) -> c_int {
-        poll::select(count, [read, write, except].map(|set| set.as_mut()), timeout.as_ref())
+        poll::select(count, [read, write, except].map(|set| set.as_mut()), timeout.as_mut())
+    }
+    fn pselect(count: c_int, read: *mut fd_set, write: *mut fd_set, except: *mut fd_set, timeout: *const timespec, mask: *const sigset_t) -> c_int {
+        poll::with_timeout(timeout.as_ref(), |timeout| poll::pselect(count, [read, write, except].map(|set| set.as_mut()), timeout))
     }
 
     fn pipe(ends: *mut [c_int; 2]) -> c_int {

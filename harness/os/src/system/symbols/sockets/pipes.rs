@@ -81,7 +81,11 @@ impl Call<'_> {
         if may_block && unsafe { libc::poll(&mut pollfd { fd: number, events, revents: 0 }, 1, 0) } == 0 {
             // SAFETY: the descriptor is open, and is not closed here.
             let timeout = socket_timeout(unsafe { BorrowedFd::borrow_raw(number) }, timeout).ok().flatten();
-            return Attempt::Blocked(Blocked::on(id.key(), timeout, Errno::AGAIN));
+            let has_real_descriptors = id == PipeId::UNIX;
+            return Attempt::Blocked(Blocked {
+                has_real_descriptors,
+                ..Blocked::on(id.key(), timeout, Errno::AGAIN)
+            });
         }
         self.sockets.notify_pipe(id);
         Attempt::Done(act(self))

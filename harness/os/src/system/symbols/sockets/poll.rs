@@ -3,12 +3,13 @@
 use std::ffi::{c_int, c_short};
 use std::time::Duration;
 
-use libc::{fd_set, nfds_t, pollfd, timeval};
+use libc::{fd_set, nfds_t, pollfd, timespec, timeval};
+use rustix::io::Errno;
 
 use super::blocking::{Attempt, Blocked, retry};
 use super::epoll::{ALWAYS_REPORTED, bits};
 use super::{Answer, Call, checked, in_simulation};
-use crate::sockets::Descriptor;
+use crate::sockets::{Descriptor, PipeId};
 use crate::system::{Escape, threads};
 use crate::threads::Reason;
 
@@ -19,8 +20,31 @@ pub(super) fn poll(polled: &mut [pollfd], timeout: Option<Duration>) -> Answer {
     retry(|call| call.try_poll(polled, timeout))
 }
 
+/// Makes a call with a timeout of C. An invalid timeout is left to the kernel, which refuses it.
+pub(super) fn with_timeout(
+    timeout: Option<&timespec>,
+    call: impl FnOnce(Option<Duration>) -> Answer,
+) -> Answer {
+    let Some(time) = timeout else { return call(None) };
+    let nanoseconds = time.tv_nsec.try_into().ok().filter(|it| *it < 1_000_000_000)?;
+    call(Some(Duration::new(time.tv_sec.try_into().ok()?, nanoseconds)))
+}
+
+/// Like [`pselect`], but it writes the time that is left into `timeout`, as Linux does: see select(2).
+pub(super) fn select(count: c_int, sets: [Option<&mut fd_set>; 3], timeout: Option<&mut timeval>) -> Answer {
+    let Some(time) = timeout else { return pselect(count, sets, None) };
+    let span = Duration::from_secs(time.tv_sec.try_into().ok()?)
+        + Duration::from_micros(time.tv_usec.try_into().ok()?);
+    let begun_ns = threads::is_member().then(threads::now_ns)?;
+    let result = pselect(count, sets, Some(span))?;
+
+    let left = span.saturating_sub(Duration::from_nanos(threads::now_ns().saturating_sub(begun_ns)));
+    *time = timeval { tv_sec: left.as_secs() as _, tv_usec: left.subsec_micros().into() };
+    Some(result)
+}
+
 /// The sets are those for reading, for writing and for exceptions.
-pub(super) fn select(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: Option<&timeval>) -> Answer {
+pub(super) fn pselect(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: Option<Duration>) -> Answer {
     /// What each set asks for, and what answers it: see select(2).
     const EVENTS: [(c_short, c_short); 3] = [
         (libc::POLLIN, libc::POLLIN | libc::POLLHUP | libc::POLLERR),
@@ -28,7 +52,7 @@ pub(super) fn select(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: 
         (libc::POLLPRI, libc::POLLPRI),
     ];
 
-    if !threads::is_member() || count > libc::FD_SETSIZE as c_int {
+    if !threads::is_member() || !(0..=libc::FD_SETSIZE as c_int).contains(&count) {
         return None;
     }
     let events_of = |fd| {
@@ -40,10 +64,10 @@ pub(super) fn select(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: 
     let all = (0..count).map(|fd| pollfd { fd, events: events_of(fd), revents: 0 });
     let mut polled: Vec<pollfd> = all.filter(|polled| polled.events != 0).collect();
 
-    let timeout = timeout.map(|it| {
-        Duration::from_secs(it.tv_sec.max(0) as u64) + Duration::from_micros(it.tv_usec.max(0) as u64)
-    });
-    Some(poll(&mut polled, timeout)?.map(|_| {
+    Some(poll(&mut polled, timeout)?.and_then(|_| {
+        if polled.iter().any(|polled| polled.revents & libc::POLLNVAL != 0) {
+            return Err(Errno::BADF);
+        }
         let mut ready = 0;
         for (set, (asked, answers)) in sets.iter_mut().zip(EVENTS) {
             for polled in polled.iter().filter(|polled| polled.events & asked != 0) {
@@ -54,7 +78,7 @@ pub(super) fn select(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: 
                 }
             }
         }
-        ready
+        Ok(ready)
     }))
 }
 
@@ -104,6 +128,7 @@ impl Call<'_> {
             }
             self.system.escapes(Escape::RealDescriptor);
         }
+        has_real_descriptors |= keys.contains(&PipeId::UNIX.key());
         Attempt::Blocked(Blocked {
             keys,
             reason: Reason::Descriptor,

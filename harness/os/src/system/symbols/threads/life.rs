@@ -13,7 +13,7 @@ use crate::system::start::{self, Following, Start};
 use crate::system::symbols::posix::simulated;
 use crate::system::threads::{self, Joined, NodeThreads, Role};
 use crate::system::{self, Entered, real};
-use crate::threads::{Key, Reason, ThreadId, Wait};
+use crate::threads::{Key, Reason, ThreadId, Wait, Wakeup};
 
 /// `pthread_exit` unwinds through it.
 pub(super) type Body = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
@@ -70,14 +70,20 @@ pub(super) unsafe fn create(
     Some(Ok(error as isize))
 }
 
-/// Waits until a thread of a node has ended, so that the real `pthread_join` does not block.
-pub(super) fn await_end(handle: pthread_t) {
-    while let Some(id) = threads::with_threads(|threads, _| threads.find(handle)).flatten() {
-        let wait = Wait { keys: vec![Key::End(id)], deadline_ns: None, reason: Reason::Join };
-        if threads::wait(wait, &|| true).is_none() {
-            return;
+/// Waits until a thread of a node has ended, so that the real join does not block. Answers only if the deadline comes first.
+pub(super) fn await_end(handle: pthread_t, deadline_ns: Option<u64>) -> Answer {
+    loop {
+        let id = other_member(handle)?;
+        let wait = Wait { keys: vec![Key::End(id)], deadline_ns, reason: Reason::Join };
+        if threads::wait(wait, &|| true)? == Wakeup::TimedOut {
+            return Some(Ok(libc::ETIMEDOUT as isize));
         }
     }
+}
+
+/// The living thread of a node with this handle, unless that is the calling thread.
+pub(super) fn other_member(handle: pthread_t) -> Option<ThreadId> {
+    threads::with_threads(|threads, role| threads.find(handle).filter(|id| role != Role::Member(*id)))?
 }
 
 pub(super) fn set_name(handle: pthread_t, name: &CStr) {

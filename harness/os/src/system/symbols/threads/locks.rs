@@ -9,12 +9,12 @@ use std::mem::transmute;
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 
-use libc::{clockid_t, pthread_cond_t, pthread_mutex_t, sem_t, timespec};
+use libc::{clockid_t, pthread_cond_t, pthread_mutex_t, pthread_rwlock_t, sem_t, timespec};
 use rustix::io::Errno;
 
 use super::Answer;
 use super::futex::{deadline_at, on_address, read};
-use crate::system::symbols::posix::{look_up, to_duration};
+use crate::system::symbols::posix::{look_up, original, to_duration};
 use crate::system::threads;
 use crate::threads::{Key, Wakeup};
 
@@ -30,7 +30,7 @@ pub(super) enum Until {
 impl Until {
     /// # Safety
     /// The pointer is that of a time.
-    unsafe fn deadline_ns(self) -> Option<u64> {
+    pub(super) unsafe fn deadline_ns(self) -> Option<u64> {
         // SAFETY: as the caller says.
         unsafe {
             match self {
@@ -84,7 +84,55 @@ impl OfMutex {
 #[inline]
 pub(super) unsafe fn lock(mutex: *mut pthread_mutex_t, until: Until) -> Answer {
     // SAFETY: as the caller says.
-    unsafe { acquire(mutex.addr(), until, || try_lock(mutex)) }
+    unsafe {
+        acquire(mutex.addr(), until, || {
+            or_deadlock(try_lock(mutex), |past| {
+                let error = original!(c"pthread_mutex_timedlock" as Timed<pthread_mutex_t>)(mutex, past);
+                // A thread outside of the simulation may just have released it.
+                if error == 0 {
+                    threads::count_mutex(1);
+                }
+                error
+            })
+        })
+    }
+}
+
+/// # Safety
+/// The arguments are right for `pthread_rwlock_timedrdlock`.
+pub(super) unsafe fn lock_to_read(lock: *mut pthread_rwlock_t, until: Until) -> Answer {
+    // SAFETY: as the caller says.
+    unsafe {
+        let timed =
+            |past: &timespec| original!(c"pthread_rwlock_timedrdlock" as Timed<pthread_rwlock_t>)(lock, past);
+        acquire(lock.addr(), until, || or_deadlock(libc::pthread_rwlock_tryrdlock(lock), timed))
+    }
+}
+
+/// # Safety
+/// The arguments are right for `pthread_rwlock_timedwrlock`.
+pub(super) unsafe fn lock_to_write(lock: *mut pthread_rwlock_t, until: Until) -> Answer {
+    // SAFETY: as the caller says.
+    unsafe {
+        let timed =
+            |past: &timespec| original!(c"pthread_rwlock_timedwrlock" as Timed<pthread_rwlock_t>)(lock, past);
+        acquire(lock.addr(), until, || or_deadlock(libc::pthread_rwlock_trywrlock(lock), timed))
+    }
+}
+
+type Timed<Lock> = unsafe extern "C" fn(*mut Lock, *const timespec) -> c_int;
+
+/// A try says `EBUSY` even to the lock's holder. Only a call that may wait says `EDEADLK`, so this makes such a call
+/// with a deadline that has passed.
+#[inline]
+fn or_deadlock(tried: c_int, timed: impl FnOnce(&timespec) -> c_int) -> c_int {
+    if tried != libc::EBUSY {
+        return tried;
+    }
+    match timed(&timespec { tv_sec: 0, tv_nsec: 0 }) {
+        libc::ETIMEDOUT => libc::EBUSY,
+        other => other,
+    }
 }
 
 /// # Safety
@@ -105,7 +153,7 @@ pub(super) unsafe fn try_lock(mutex: *mut pthread_mutex_t) -> c_int {
 pub(super) unsafe fn unlock(mutex: *mut pthread_mutex_t) -> c_int {
     // SAFETY: as the caller says.
     let error = unsafe { UNLOCK.call(mutex) };
-    if threads::are_in_use() {
+    if error == 0 && threads::are_in_use() {
         threads::count_mutex(-1);
         threads::wake(Key::Address(mutex.addr()), 1);
     }
@@ -117,7 +165,7 @@ pub(super) unsafe fn unlock(mutex: *mut pthread_mutex_t) -> c_int {
 /// # Safety
 /// The pointer in `until` is that of a time.
 #[inline]
-pub(super) unsafe fn acquire(address: usize, until: Until, attempt: impl Fn() -> c_int) -> Answer {
+unsafe fn acquire(address: usize, until: Until, attempt: impl Fn() -> c_int) -> Answer {
     if !threads::is_on_node() {
         return None;
     }
@@ -164,10 +212,14 @@ pub(super) unsafe fn await_signal(
         let wait = on_address(condition.addr(), until.deadline_ns());
         threads::wake(Key::Address(mutex.addr()), 1);
         // The mutex is released only when no signal can be missed any more.
+        let refusal = Cell::new(0);
         let wakeup = threads::wait(wait, &|| {
-            unlock(mutex);
-            true
+            refusal.set(unlock(mutex));
+            refusal.get() == 0
         });
+        if refusal.get() != 0 {
+            return Some(Ok(refusal.get() as isize));
+        }
         libc::pthread_mutex_lock(mutex);
         Some(Ok(if wakeup? == Wakeup::TimedOut { libc::ETIMEDOUT as isize } else { 0 }))
     }

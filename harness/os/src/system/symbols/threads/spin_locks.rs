@@ -43,9 +43,16 @@ pub(in crate::system) fn probe(kernel_id: libc::pid_t) {
 /// Allocators spin too, so the handler must neither allocate nor free. It reads thread-local values that have no destructors,
 /// takes the scheduler's lock, and sleeps on a condition variable. Both are plain futexes. The interrupted code does not hold
 /// that lock, because a thread counts as no member while it is in the scheduler.
+///
+/// Only a thread that is [blocked](super::blocked) in a run that was given up does more.
 unsafe extern "C" fn on_signal(_: c_int, _: *mut siginfo_t, context: *mut c_void) {
     // SAFETY: the kernel gives a context to a handler with `SA_SIGINFO`.
-    if !threads::is_member() || !is_at_hint(unsafe { &*context.cast() }) {
+    let context = unsafe { &*context.cast() };
+    if !threads::is_member() {
+        return;
+    }
+    super::blocked::trace_if_wanted(context);
+    if !is_at_hint(context) {
         return;
     }
     let now = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
@@ -68,11 +75,7 @@ fn is_at_hint(context: &ucontext_t) -> bool {
     #[cfg(target_arch = "aarch64")]
     const HINTS: [&[u8]; 2] = [&[0xdf, 0x3f, 0x03, 0xd5], &[0x3f, 0x20, 0x03, 0xd5]];
 
-    #[cfg(target_arch = "x86_64")]
-    let next = context.uc_mcontext.gregs[libc::REG_RIP as usize] as usize;
-    #[cfg(target_arch = "aarch64")]
-    let next = context.uc_mcontext.pc as usize;
-
+    let next = next_instruction(context);
     let is_at = |address: usize, hint: &[u8]| {
         let is_on_page =
             [address, address + hint.len() - 1].map(|end| end / PAGE_BYTES) == [next / PAGE_BYTES; 2];
@@ -80,6 +83,14 @@ fn is_at_hint(context: &ucontext_t) -> bool {
         is_on_page && unsafe { std::slice::from_raw_parts(address as *const u8, hint.len()) } == hint
     };
     HINTS.iter().any(|hint| is_at(next, hint) || is_at(next - hint.len(), hint))
+}
+
+pub(super) const fn next_instruction(context: &ucontext_t) -> usize {
+    #[cfg(target_arch = "x86_64")]
+    let next = context.uc_mcontext.gregs[libc::REG_RIP as usize];
+    #[cfg(target_arch = "aarch64")]
+    let next = context.uc_mcontext.pc;
+    next as usize
 }
 
 #[cfg(test)]

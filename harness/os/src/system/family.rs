@@ -1,0 +1,41 @@
+//! Follows a thread and all threads that descend from it, in every world.
+
+use std::sync::Arc;
+
+use super::slot::Slot;
+
+/// Whether a new thread joins the family of the thread that starts it.
+pub const IS_INHERITED: bool = super::HAS_SOCKETS;
+
+/// Learns what its threads do with sockets of IPv4 and IPv6. Each living thread holds one reference.
+pub trait Family: Send + Sync {
+    /// A thread binds a socket.
+    fn binds(&self);
+
+    /// Whether [`sends`](Self::sends) is wanted now. That costs a system call for each write.
+    fn watches_sends(&self) -> bool;
+
+    /// A thread sends on a socket.
+    fn sends(&self);
+}
+
+thread_local! {
+    /// It has no destructor, so that it can be read at any time.
+    pub(super) static FAMILY: Slot<dyn Family> = const { Slot::new() };
+    static LEAVES: Leaves = const { Leaves };
+}
+
+/// Lets this thread belong to a family until the thread ends.
+pub fn join(family: Arc<dyn Family>) {
+    // The first use registers the destructor.
+    LEAVES.with(|_| ());
+    FAMILY.with(|slot| slot.replace(Some(family)));
+}
+
+struct Leaves;
+
+impl Drop for Leaves {
+    fn drop(&mut self) {
+        FAMILY.with(|slot| slot.replace(None));
+    }
+}

@@ -11,6 +11,7 @@
 //! | `stack` | the calls on a socket, and the arrival of a packet |
 //! | `hosts` | names, addresses and ports |
 //! | `tcp` | one end of a connection |
+//! | `congestion` | how much it has in flight |
 //! | `chunks` | which of its reads and writes are short |
 //! | `udp` | the datagrams that wait in a socket |
 //! | `remarks` | what the report says about the network |
@@ -19,6 +20,7 @@
 #![forbid(unsafe_code)]
 
 mod chunks;
+mod congestion;
 mod descriptors;
 mod hosts;
 mod options;
@@ -38,14 +40,14 @@ pub use hosts::address_of;
 pub(crate) use options::{Options, Protocol, SocketKind};
 pub(crate) use owners::disown;
 pub use owners::losses;
-pub use packet::{Body, Packet, TcpHeader};
+pub(crate) use packet::BUFFER_BYTES;
+pub use packet::{Body, Packet, SEGMENT_BYTES, TcpHeader};
 pub use pollers::{EventLoop, LOOK_EVERY, PollerId};
 pub(crate) use pollers::{Readiness, Registration};
 pub use remarks::Remark;
 pub(crate) use stack::ReceiveMode;
 pub use stack::{Output, SocketId};
-pub use tcp::SEGMENT_BYTES;
-pub(crate) use tcp::{BUFFER_BYTES, LinuxState};
+pub(crate) use tcp::LinuxState;
 
 use crate::threads::Threads;
 

@@ -40,6 +40,8 @@ pub struct Segment {
     /// When it was sent, and when the latest segment that its sender has got was sent (RFC 7323).
     pub(super) sent_ns: u64,
     pub(super) echoed_ns: u64,
+    /// The number of a segment that its sender has got twice (RFC 2883).
+    pub(super) duplicate: Option<u64>,
 }
 
 /// The fields of RFC 9293. Its numbers have 64 bits here, so they never wrap.
@@ -81,3 +83,8 @@ impl Segment {
         Self { header, ..Self::default() }
     }
 }
+
+/// What every path carries that QUIC can use, so the fault `mtu` needs no discovery.
+pub const SEGMENT_BYTES: usize = 1_200;
+/// Each direction buffers so much at each end. Linux begins with half of that, and grows to megabytes.
+pub(crate) const BUFFER_BYTES: usize = 256 << 10;

@@ -6,7 +6,7 @@ use litemap::LiteMap;
 
 use super::hosts::{EPHEMERAL_PORTS, Hosts};
 use super::options::Protocol;
-use super::tcp::{BUFFER_BYTES, SEGMENT_BYTES};
+use super::packet::{BUFFER_BYTES, SEGMENT_BYTES};
 use crate::NodeIndex;
 
 /// Something on a node's network that may explain a failure.

@@ -11,8 +11,9 @@ use regatta_types::random::Random;
 use rustix::io::Errno;
 
 use super::chunks::{Chunks, earliest};
+use super::congestion::Congestion;
 use super::options::Options;
-use super::packet::{Segment, TcpHeader};
+use super::packet::{BUFFER_BYTES, SEGMENT_BYTES, Segment, TcpHeader};
 use super::pollers::Readiness;
 
 pub(super) struct Connection {
@@ -69,9 +70,10 @@ struct Sender {
     is_shut: bool,
     is_fin_acknowledged: bool,
     peer_window: usize,
-    congestion_window: usize,
-    slow_start_below: usize,
+    congestion: Congestion,
     duplicate_acks: u32,
+    /// When the gap that those report counts as a loss.
+    lost_at_ns: Option<u64>,
     /// A recovery from a loss lasts until this number is acknowledged.
     recovers_until: u64,
     round_trip_ns: Option<u64>,
@@ -93,20 +95,15 @@ struct Receiver {
     advertised: usize,
     /// When the latest segment was sent.
     echoed_ns: u64,
+    /// The number of a segment that has arrived twice, until that is reported.
+    duplicate: Option<u64>,
 }
 
 impl Connection {
     /// Sends a SYN, which answers `syn` if that is given. No two ends of a run have the same `number`.
     pub(super) fn open(now_ns: u64, number: u64, syn: Option<&Segment>) -> Self {
         let first = number << SEQUENCE_BITS;
-        let sender = Sender {
-            acknowledged: first,
-            next: first + 1,
-            highest: first + 1,
-            congestion_window: FIRST_WINDOW_BYTES,
-            slow_start_below: usize::MAX,
-            ..Sender::default()
-        };
+        let sender = Sender { acknowledged: first, next: first + 1, highest: first + 1, ..Sender::default() };
         let mut connection = Self {
             state: if syn.is_some() { State::SynReceived } else { State::SynSent },
             error: None,
@@ -288,6 +285,9 @@ impl Connection {
 
         self.heard_ns = now_ns;
         self.unanswered = 0;
+        if segment.duplicate.is_some_and(|sequence| self.sender.congestion.handle_duplicate(sequence)) {
+            self.sender.recovers_until = self.sender.acknowledged;
+        }
         let is_bare = segment.end() == header.sequence;
         self.handle_ack(now_ns - segment.echoed_ns, acknowledged, header.window, is_bare);
 
@@ -340,8 +340,8 @@ impl Connection {
             if is_bare && window == window_before && sender.next > acknowledged {
                 sender.duplicate_acks += 1;
                 if sender.duplicate_acks == DUPLICATE_ACKS && acknowledged >= sender.recovers_until {
-                    sender.note_loss();
-                    self.repeat_first();
+                    sender.lost_at_ns = Some(self.now_ns + sender.congestion.reordering_ns(round_trip_ns));
+                    self.repair_gap(self.now_ns);
                 }
             }
             return;
@@ -351,7 +351,7 @@ impl Connection {
             let bytes = sender.buffer.len().min(newly as usize);
             sender.buffer.drain(..bytes);
             sender.is_fin_acknowledged = newly as usize > bytes;
-            sender.grow_window(bytes);
+            sender.congestion.handle_acknowledged(bytes);
         }
         self.state = State::Established;
         sender.advance(acknowledged, round_trip_ns);
@@ -361,9 +361,20 @@ impl Connection {
         }
     }
 
+    /// Begins a recovery if a gap has lasted long enough.
+    fn repair_gap(&mut self, now_ns: u64) {
+        let sender = &mut self.sender;
+        if sender.lost_at_ns.take_if(|at_ns| *at_ns <= now_ns).is_some() {
+            sender.congestion.handle_gap(sender.acknowledged, sender.in_flight());
+            sender.recovers_until = sender.highest;
+            self.now_ns = now_ns;
+            self.repeat_first();
+        }
+    }
+
     /// When [`handle_timeout`](Self::handle_timeout) has something to do.
     pub(super) fn poll_timeout(&self, options: &Options) -> Option<u64> {
-        earliest(self.protocol_timeout(options), self.chunks.poll_timeout())
+        earliest(earliest(self.protocol_timeout(options), self.sender.lost_at_ns), self.chunks.poll_timeout())
     }
 
     /// When it has to repeat a segment, send a probe or give up.
@@ -382,6 +393,7 @@ impl Connection {
 
     pub(super) fn handle_timeout(&mut self, now_ns: u64, options: &Options) {
         self.chunks.handle_timeout(now_ns);
+        self.repair_gap(now_ns);
         if self.protocol_timeout(options).is_none_or(|due_ns| due_ns > now_ns) {
             return;
         }
@@ -425,8 +437,9 @@ impl Connection {
             // The receiver has no room, and its report of new room may have been lost.
             self.send_probe();
         } else {
-            sender.note_loss();
-            sender.congestion_window = SEGMENT_BYTES;
+            sender.congestion.handle_timeout(sender.in_flight());
+            sender.recovers_until = sender.highest;
+            sender.lost_at_ns = None;
             sender.next = sender.acknowledged;
             self.sender.next += self.repeat_first();
         }
@@ -439,7 +452,7 @@ impl Connection {
             let sender = &mut self.sender;
             let in_flight = (sender.next - sender.acknowledged) as usize;
             let Some(unsent) = sender.buffer.len().checked_sub(in_flight) else { break };
-            let room = sender.congestion_window.min(sender.peer_window).saturating_sub(in_flight);
+            let room = sender.congestion.window_bytes().min(sender.peer_window).saturating_sub(in_flight);
             let bytes = unsent.min(SEGMENT_BYTES);
             let wants_fin = sender.is_shut && !sender.is_fin_acknowledged;
             if bytes > room || bytes == 0 && !wants_fin {
@@ -461,8 +474,7 @@ impl Connection {
     /// Returns how many numbers the segment takes.
     fn repeat_first(&mut self) -> u64 {
         let sender = &self.sender;
-        let in_flight = (sender.highest - sender.acknowledged) as usize;
-        let bytes = in_flight.min(sender.buffer.len()).min(SEGMENT_BYTES);
+        let bytes = sender.in_flight().min(sender.buffer.len()).min(SEGMENT_BYTES);
         self.send_data(0, bytes)
     }
 
@@ -502,7 +514,13 @@ impl Connection {
     }
 
     fn send(&mut self, header: TcpHeader, data: Bytes) {
-        self.sent.push(Segment { header, data, sent_ns: self.now_ns, echoed_ns: self.receiver.echoed_ns });
+        self.sent.push(Segment {
+            header,
+            data,
+            sent_ns: self.now_ns,
+            echoed_ns: self.receiver.echoed_ns,
+            duplicate: self.receiver.duplicate.take(),
+        });
     }
 
     fn header(&mut self, sequence: u64) -> TcpHeader {
@@ -515,6 +533,7 @@ impl Connection {
         self.state = State::Closed;
         self.error = error;
         self.sender.buffer = VecDeque::new();
+        self.sender.lost_at_ns = None;
         self.end_chunks();
     }
 }
@@ -526,6 +545,7 @@ impl Sender {
         self.next = self.next.max(acknowledged);
         self.highest = self.highest.max(acknowledged);
         self.duplicate_acks = 0;
+        self.lost_at_ns = None;
         self.round_trip_ns = Some(round_trip_ns);
         self.restart_timeout();
     }
@@ -535,17 +555,8 @@ impl Sender {
         self.timeout_ns = None;
     }
 
-    fn grow_window(&mut self, bytes: usize) {
-        let is_slow_start = self.congestion_window < self.slow_start_below;
-        let more = if is_slow_start { bytes } else { SEGMENT_BYTES * bytes / self.congestion_window };
-        self.congestion_window = (self.congestion_window + more).min(BUFFER_BYTES);
-    }
-
-    fn note_loss(&mut self) {
-        let in_flight = (self.highest - self.acknowledged) as usize;
-        self.slow_start_below = (in_flight / 2).max(2 * SEGMENT_BYTES);
-        self.congestion_window = self.slow_start_below;
-        self.recovers_until = self.highest;
+    const fn in_flight(&self) -> usize {
+        (self.highest - self.acknowledged) as usize
     }
 
     fn pause_ns(&self) -> u64 {
@@ -563,6 +574,10 @@ impl Receiver {
     }
 
     fn insert(&mut self, segment: Segment) {
+        if segment.header.sequence < self.expected {
+            self.duplicate = Some(segment.header.sequence);
+        }
+
         // A repeated segment may be longer than the first one with its number.
         let known = self.early.entry(segment.header.sequence).or_default();
         if segment.end() > known.end() {
@@ -594,12 +609,6 @@ fn nanos(time: Duration) -> u64 {
     time.as_nanos() as u64
 }
 
-/// What every path carries that QUIC can use, so the fault `mtu` needs no discovery.
-pub const SEGMENT_BYTES: usize = 1_200;
-/// Each direction buffers so much at each end. Linux begins with half of that, and grows to megabytes.
-pub(crate) const BUFFER_BYTES: usize = 256 << 10;
-/// RFC 6928.
-const FIRST_WINDOW_BYTES: usize = 10 * SEGMENT_BYTES;
 /// So many repeated acknowledgements mean a loss (RFC 5681).
 const DUPLICATE_ACKS: u32 = 3;
 /// The bits above these tell connections apart, and leave each a terabyte.
@@ -645,6 +654,65 @@ mod tests {
         let late_ns = 3_600_000_000_000;
         dialer.handle_timeout(late_ns, &options);
         assert_eq!(dialer.poll_timeout(&options), Some(late_ns + nanos(options.keepalive_interval)));
+    }
+
+    /// The time that 4 MiB take. `delay_us` gives the time on the way for each segment, or nothing for a segment that is lost.
+    fn download_ms(delay_us: impl Fn(&mut Random) -> Option<u64>) -> u64 {
+        let (mut random, options) = (Random::new(1), Options::default());
+        let dialer = Connection::open(0, 1, None);
+        let mut ends = [Connection::open(0, 2, dialer.sent.first()), dialer];
+        let data = vec![0; 4 << 20];
+        let (mut now_ns, mut written, mut read) = (0, 0, 0);
+        let mut path = BTreeMap::new();
+        let mut numbers = 0..;
+
+        while read < data.len() {
+            written += ends[0].write(now_ns, &[&data[written..]]).unwrap_or(0);
+            let unread = ends[1].unread();
+            ends[1].consume(now_ns, unread);
+            read += unread;
+
+            for (side, end) in ends.iter_mut().enumerate() {
+                end.handle_timeout(now_ns, &options);
+                for segment in end.sent.drain(..) {
+                    let Some(delay_us) = delay_us(&mut random) else { continue };
+                    path.insert((now_ns + 1_000 * delay_us, numbers.next()), (1 - side, segment));
+                }
+            }
+
+            let timeouts = ends.iter().filter_map(|end| end.poll_timeout(&options));
+            now_ns = timeouts.chain(path.keys().next().map(|key| key.0)).min().expect("it goes on");
+            if let Some(first) = path.first_entry().filter(|first| first.key().0 == now_ns) {
+                let (side, segment) = first.remove();
+                ends[side].handle_segment(now_ns, segment);
+            }
+        }
+        now_ns / 1_000_000
+    }
+
+    #[test]
+    fn reordering_costs_no_more_than_its_delay_but_loss_throttles_the_sender() {
+        // The first three are jitter, and the others are the fault `reorder`.
+        for (latency_us, share, late_us) in [
+            (50_000, 1.0, 5_000),
+            (5_000, 1.0, 1_000),
+            (100, 1.0, 20_000),
+            (50_000, 0.01, 10_000),
+            (1_000, 0.05, 10_000),
+            (100, 0.25, 10_000),
+        ] {
+            let all_late_ms = download_ms(|_| Some(latency_us + late_us));
+            let reordered_ms = download_ms(|random| {
+                Some(latency_us + if random.happens(share) { random.below(late_us) } else { 0 })
+            });
+            assert!(
+                reordered_ms < all_late_ms * 5 / 4,
+                "{latency_us} µs, {share}: {reordered_ms} and {all_late_ms} ms"
+            );
+        }
+
+        let with_loss = |share| download_ms(|random| (!random.happens(share)).then_some(5_000));
+        assert!(with_loss(0.01) > 5 * with_loss(0.0));
     }
 
     /// Both ends send a stream and close it, over a path that loses, repeats and reorders, to readers that often wait.

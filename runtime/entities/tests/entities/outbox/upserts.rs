@@ -33,7 +33,7 @@ const TABLES: [&str; 13] = [
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn merged_upserts_give_what_the_single_statements_give() {
+fn merged_upserts_give_what_the_single_statements_give_and_are_never_much_slower() {
     let server = Server::start();
     server.sql(
         "CREATE TABLE numbers (n bigint PRIMARY KEY); INSERT INTO numbers SELECT generate_series(1, 999);
@@ -44,10 +44,11 @@ fn merged_upserts_give_what_the_single_statements_give() {
     run(async {
         let store = Postgres::new(&server.url()).expect("settings");
         let admin = session(&server).await;
-        let mut times = [Duration::ZERO; 2];
+        let mut all_times = Vec::new();
         let mut applied = Vec::new();
 
         for (seed, schema) in (0..130).zip(TABLES.iter().cycle()) {
+            let mut times = [Duration::ZERO; 2];
             let mut results = Vec::new();
             for (way, time) in ["merged", "single"].into_iter().zip(&mut times) {
                 let table: &str = format!("{way}_{seed}").leak();
@@ -71,17 +72,29 @@ fn merged_upserts_give_what_the_single_statements_give() {
                 results.push(steps);
             }
             assert_eq!(results[0], results[1], "seed {seed}: {schema}");
+            all_times.push(times);
         }
 
         let failed = applied.iter().filter(|is_applied| !**is_applied).count();
-        println!(
-            "merged and single statements took {times:.1?}; {failed} of {} transactions failed",
-            applied.len()
-        );
         assert!(
             (1..applied.len() / 2).contains(&failed),
             "most of the transactions should be valid, but not all"
         );
+
+        // Each table is new, so most lose an attempt in their first transaction. That is the worst case for merging.
+        let total = |way: usize| all_times.iter().map(|times| times[way]).sum::<Duration>();
+        println!("merged: {:?}, single: {:?}", total(0), total(1));
+        assert!(total(0) < 2 * total(1));
+
+        // A few milliseconds are noisy, so each schema is judged by its median.
+        for (index, schema) in TABLES.iter().enumerate() {
+            let own = all_times.iter().skip(index).step_by(TABLES.len());
+            let mut ratios = Vec::from_iter(own.map(|[merged, single]| merged.div_duration_f64(*single)));
+            ratios.sort_by(f64::total_cmp);
+            let median = ratios[ratios.len() / 2];
+            println!("{median:.2}: {schema}");
+            assert!(median < 3.0, "{ratios:.1?}");
+        }
     });
 }
 

@@ -9,6 +9,7 @@ mod suite {
     pub(crate) mod moments;
     pub(crate) mod newcomers;
     pub(crate) mod ordinary;
+    pub(crate) mod reach;
     pub(crate) mod seeded;
     pub(crate) mod shop;
     pub(crate) mod shutdown;
@@ -57,6 +58,9 @@ fn main() -> ExitCode {
     if std::env::args().any(|argument| argument == RAW_SYNC) {
         rustix::fs::fsync(std::io::stdout()).expect("it is a file");
         return ExitCode::SUCCESS;
+    }
+    if std::env::args().any(|argument| argument == suite::reach::witness::ARGUMENT) {
+        return std::process::Termination::report(suite::reach::witness::main());
     }
     if std::env::var_os("REGATTA_NODE").is_some() {
         let first = b"A user's `main` may print something first.\n";
@@ -191,6 +195,7 @@ fn main() -> ExitCode {
         memcheck_leaves_no_filter_so_power_cuts_lose_nothing_and_say_so,
     ];
     trials.extend(with_tools.into_iter().map(|trial| trial.with_ignored_flag(true)));
+    trials.extend(suite::reach::trials());
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
@@ -220,6 +225,7 @@ fn behaviours() -> Behaviours {
     suite::inputs::add(&mut behaviours);
     suite::shutdown::add(&mut behaviours);
     suite::moments::add(&mut behaviours);
+    suite::reach::witness::add(&mut behaviours);
     suite::seeded::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::threads::add(&mut behaviours);

@@ -60,6 +60,8 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
         missing.push(world::NO_SOCKETS.to_owned());
     }
     missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
+    let reach = world::Reach { scenario: &scenario, world, behaviours: &options.behaviours };
+    missing.extend(reach.refusals());
     if missing.is_empty() {
         let previous = report.previous.as_ref().map(PreviousBuild::program);
         let programs = Programs::new(options.node_program.as_deref(), previous);
@@ -76,6 +78,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
             World::Namespace => in_namespaces(options, programs, &mut report),
             World::Docker => in_containers(options, programs, &mut report),
         };
+        report.warnings.extend(reach.warnings());
         if let Err(error) = played {
             report.add(
                 Outcome::Internal,

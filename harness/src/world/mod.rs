@@ -29,6 +29,7 @@ mod deadlock;
 mod docker;
 mod identities;
 mod previous;
+mod reach;
 mod support;
 
 pub(crate) use cluster::{Cluster, KeptNode, index_of};
@@ -36,5 +37,8 @@ pub(crate) use deadlock::unless_deadlocked;
 pub(crate) use docker::DockerRun;
 pub use docker::{DockerOptions, HostClock};
 pub use previous::{PreviousBuild, PreviousBuildError};
+pub(crate) use reach::Reach;
 pub use support::unsupported;
-pub(crate) use support::{NO_SOCKETS, cannot_run_programs, lacks_sockets, needs_linux, runs_programs};
+pub(crate) use support::{
+    NO_SOCKETS, cannot_run_programs, lacking, lacks_sockets, needs_linux, runs_programs,
+};

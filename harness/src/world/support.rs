@@ -8,19 +8,29 @@ use regatta_scenario::{Capability, Scenario, Words, World};
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]
 pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
-    let missing = scenario.needs.iter().filter(|need| !supports(scenario, world, **need));
-    let reason = |need: &Capability| {
-        if needs_container(*need) {
-            format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
-        } else if needs_namespaces(*need) {
-            format!("{need} needs the world `namespace`")
-        } else if needs_simulated_disk(*need) {
-            format!("{need} needs the world `sim`, on Linux with a dynamically linked glibc")
-        } else {
-            format!("the `{world}` world does not support {need} yet")
-        }
+    let is_missing = |need: &Capability| {
+        !supports(scenario, world, *need) || needs_simulated_disk(*need) && !system::HAS_SOCKETS
     };
-    missing.map(reason).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
+    let missing = scenario.needs.iter().copied().filter(is_missing);
+    missing.map(|need| reason(need, world)).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
+}
+
+/// Those of the reasons that hold on every operating system.
+pub(crate) fn lacking(scenario: &Scenario, world: World) -> Vec<String> {
+    let missing = scenario.needs.iter().filter(|need| !supports(scenario, world, **need));
+    missing.map(|need| reason(*need, world)).collect()
+}
+
+fn reason(need: Capability, world: World) -> String {
+    if needs_container(need) {
+        format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
+    } else if needs_namespaces(need) {
+        format!("{need} needs the world `namespace`")
+    } else if needs_simulated_disk(need) {
+        format!("{need} needs the world `sim`, on Linux with a dynamically linked glibc")
+    } else {
+        format!("the `{world}` world does not support {need} yet")
+    }
 }
 
 /// Why a simulation is unsupported whose service has sockets, where those cannot be simulated.
@@ -93,7 +103,7 @@ fn supports(scenario: &Scenario, world: World, need: Capability) -> bool {
         }
         ("key", "during_write" | "after_write") => world == World::Sim,
         _ if needs_namespaces(need) => world == World::Namespace,
-        _ if needs_simulated_disk(need) => world == World::Sim && system::HAS_SOCKETS,
+        _ if needs_simulated_disk(need) => world == World::Sim,
         _ => world == World::Docker || !needs_container(need),
     }
 }

@@ -65,8 +65,9 @@ pub use explain::{Explanation, LINES_MAX};
 pub use intervals::Undecided;
 pub use no_value::NoValue;
 pub use observation::Observation;
+pub use reads::{OF_CONNECTIONS, OF_MAILBOXES};
 pub use value::Value;
-pub use variables::fields;
+pub use variables::{field_paths, fields};
 
 pub(crate) use check::Declared;
 pub(crate) use coverage::Coverage;

@@ -4,10 +4,28 @@ use super::Condition;
 use super::datum::Datum;
 use super::expression::{Expression, Kind};
 
+/// The fields of a node that describe its connections within a Regatta cluster.
+#[doc(hidden)]
+pub const OF_CONNECTIONS: &[&str] = &[
+    "members",
+    "statuses",
+    "view",
+    "connections",
+    "nodes_down",
+    "connections_down",
+    "handshakes_refused",
+    "requests_denied",
+];
+/// The fields that describe the mailboxes on a node.
+#[doc(hidden)]
+pub const OF_MAILBOXES: &[&str] = &["messages_dropped", "mailbox"];
+
 impl Condition {
     /// Each chain of a variable with its fields and indexes: `nodes[0].view` gives `nodes`, `0` and `view`. A part that is
     /// computed is empty.
-    pub(crate) fn reads(&self) -> Vec<Vec<String>> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reads(&self) -> Vec<Vec<String>> {
         let mut chains = Vec::new();
         self.collect(&self.expression, &mut chains);
         chains

@@ -22,6 +22,24 @@ pub fn fields(name: &str) -> Vec<&'static str> {
     record.fields.iter().map(|(name, _)| *name).collect()
 }
 
+/// All fields of all variables, such as `nodes.processes.label`.
+#[doc(hidden)]
+#[must_use]
+pub fn field_paths() -> Vec<String> {
+    fn below(path: String, shape: &Shape) -> Vec<String> {
+        match shape {
+            Shape::List(element) | Shape::Map(_, element) => below(path, element),
+            Shape::Record(record) => record
+                .fields
+                .iter()
+                .flat_map(|(name, shape)| below(format!("{path}.{name}"), shape))
+                .collect(),
+            _ => vec![path],
+        }
+    }
+    VARIABLES.iter().flat_map(|(name, shape)| below((*name).to_owned(), shape)).collect()
+}
+
 /// The variables, and whether each is a list. The others are maps.
 pub(super) fn all() -> impl Iterator<Item = (&'static str, bool)> {
     VARIABLES.iter().map(|(name, shape)| (*name, matches!(shape, Shape::List(_))))

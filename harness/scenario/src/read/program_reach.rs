@@ -6,23 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::Fields;
-use crate::condition::Condition;
+use crate::condition::{Condition, OF_CONNECTIONS, OF_MAILBOXES};
 use crate::model::{Action, Actor, Address, Round, Scenario, ScopedName};
 use crate::swarm::CONVERGES;
 
-/// The fields that describe Regatta's runtime on a node.
-const OF_THE_RUNTIME: [&str; 10] = [
-    "members",
-    "statuses",
-    "view",
-    "connections",
-    "nodes_down",
-    "connections_down",
-    "handshakes_refused",
-    "requests_denied",
-    "messages_dropped",
-    "mailbox",
-];
 /// The fields that show a program only if the file gives it a name or a group.
 const OF_NAMES: [&str; 4] = ["names", "names_count", "names_digest", "groups"];
 const USE_A_COMMAND: &str = "talk to a program with a step `run`, a client or an HTTP load";
@@ -179,8 +166,11 @@ impl<'a> Programs<'a> {
     /// Says why a [chain](Condition::reads) of a condition tells nothing about a program, if that is so.
     fn unseen(&self, chain: &[String]) -> Option<String> {
         let chain: Vec<&str> = chain.iter().map(String::as_str).collect();
-        let is_unseen =
-            |field: &&str| OF_THE_RUNTIME.contains(field) || OF_NAMES.contains(field) && !self.have_names;
+        let is_unseen = |field: &&str| {
+            OF_CONNECTIONS.contains(field)
+                || OF_MAILBOXES.contains(field)
+                || OF_NAMES.contains(field) && !self.have_names
+        };
         let is_bare = |index: &str| {
             let node = index.parse().ok().and_then(|index: usize| self.scenario.nodes.get(index));
             node.is_some_and(|node| self.bare_nodes.contains(node.name.as_str()))

@@ -12,7 +12,9 @@ use regatta_scenario::document::{Finding, Outcome, WrongFile};
 use super::coverage::Coverage;
 use super::known;
 use super::source::Source;
-use crate::run::{DIGEST, RunReport, STANDSTILL, Signature, Undone, declared_situations, line_to_set_aside};
+use crate::run::{
+    DIGEST, LIMIT, RunReport, STANDSTILL, Signature, Undone, declared_situations, line_to_set_aside,
+};
 
 /// The most findings that are told apart. Runs with others are only counted.
 const FINDINGS_MAX: usize = 100;
@@ -20,9 +22,6 @@ const FINDINGS_MAX: usize = 100;
 const SEEDS_MAX: usize = 10;
 /// The most situations, and the most reasons for runs that were not judged.
 const NAMES_MAX: usize = 10_000;
-
-/// What the finding of a call is about that the simulator does not model.
-const LIMIT: &str = "a limit of the harness";
 
 /// One seed with one source.
 pub(super) struct Trial {

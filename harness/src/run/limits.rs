@@ -13,7 +13,7 @@ use super::session::finding;
 use super::verdict::RunReport;
 
 /// The finding of a run in which a thread has made such a call.
-const LIMIT: &str = "a limit of the harness";
+pub(crate) const LIMIT: &str = "a limit of the harness";
 
 /// Names what keeps a simulation from going on, long before it is given up.
 pub(super) fn warn(sim: &Sim, runner: &ScenarioRunner) {

@@ -21,6 +21,7 @@ mod verdict;
 mod watchdog;
 
 pub(crate) use bugs::{Signature, line_to_set_aside};
+pub(crate) use limits::LIMIT;
 pub(crate) use many::{DIGEST, panic_text, simulate_if_asked};
 pub use many::{Job, Progress, run_all};
 pub(crate) use observe::live;

@@ -128,10 +128,8 @@ fn a_shutdown_with_an_error_is_reported_and_fails_if_the_file_lists_statuses() {
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn a_client_in_javascript_prints_its_history_and_then_leaves_the_processes() {
-    if Command::new("node").arg("--version").output().is_err() {
-        return eprintln!("skipped: Node.js is not installed");
-    }
     // The value comes from the file's own options, which have to stay in force.
     let file = |read: u32| {
         let script = r#"for (it of [":invoke :write 1", ":ok :write 1", ":invoke :read nil", ":ok :read " + process.title]) console.log(0, it)"#;

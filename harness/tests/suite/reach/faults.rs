@@ -16,7 +16,7 @@ const FAULTS: [(&str, &str, &str); 27] = [
     ("jitter", "'30ms'", "overtaken"),
     ("reorder", "0.3", "overtaken"),
     ("duplicate", "1.0", "twice"),
-    ("pause", "'a', hold = '1s'", "stood-still"),
+    ("pause", "'a', hold = '1s', id = 'paused'", "stood-still"),
     ("crash", "'a', hold = '10ms'", "restarted"),
     ("cpu-hog", "'a'", "slowed"),
     ("clock", "'a', offset = '1h'", "clock-jumped"),
@@ -41,7 +41,7 @@ pub(super) fn proofs(kind: Kind) -> Vec<Proof> {
         let noticed = if kind == Kind::Program {
             // A node takes no command while it is down or paused.
             format!(
-                "{{ await = \"'heard' in nodes[0].states\" }},
+                "{{ await = \"'heard' in nodes[0].states && !faults.exists(id, faults[id].active)\" }},
                  {{ run = {{ on = 'a', command = ['test', '-e', '{symptom}'], retry = true }} }}"
             )
         } else {

@@ -47,7 +47,7 @@ fn of_a_process() -> Proof {
     let steps = "{ register = { process = 'it', global = 'boss' } }, { join = { process = 'it', group = 'team' } },
         { await = 'nodes[0].ready' }, { fault = { id = 'down', crash = 'b' } }, { sleep = '10ms' },
         { await = 'nodes[0].names_count == 1 && nodes[0].groups.size() == 1' },
-        { id = 'asked', call = { from = 'a', to = 'echo', payload = 40 } },
+        { id = 'asked', call = { from = 'a', to = 'echo', payload = '40B' } },
         { id = 'missed', call = { from = 'a', to = { name = 'nobody', node = 'a' }, expect = 'no-proc' } },
         { monitor = { from = 'a', to = 'it' } }, { kill = { process = 'it' } }, { await = 'downs.size() == 1' }";
     Proof { rows, processes: "{ on = 'a', behaviour = 'echo' }", steps: steps.to_owned(), ..Proof::default() }

@@ -40,7 +40,7 @@ impl Check {
                     cells += loaded.cells.len();
                     warnings += loaded.warnings.len().min(MISTAKES_MAX);
                     let count = plural(loaded.cells.len(), "cell");
-                    let (reasons, can_run) = support(&loaded.cells, &terminal.behaviours);
+                    let (reasons, can_run) = support(&loaded.cells, terminal.behaviours);
                     let word = if can_run { "ok " } else { "bad" };
                     writeln!(terminal.out, "{word}  {}  ({count})", name_text(file));
                     for reason in &reasons {
@@ -91,7 +91,7 @@ fn support(cells: &[Scenario], behaviours: &Behaviours) -> (BTreeSet<String>, bo
         for &world in &scenario.worlds {
             // Only what holds on every operating system counts here.
             let mut refusals = Reach { scenario, world, behaviours }.refusals();
-            refusals.extend(world::lacking(scenario, world));
+            refusals.extend(world::lacking_faults(scenario, world));
             has_world |= refusals.is_empty();
             reasons.extend(refusals.iter().map(|why| format!("unsupported in `{world}`: {why}")));
         }

@@ -227,9 +227,13 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
     }
 
-    /// Writes the faults that may have led to a failure.
+    /// Writes the faults that may have led to a failure, or to a limit of the harness.
     fn faults(&mut self, report: &RunReport) {
-        let Some(artifacts) = report.artifacts.as_deref().filter(|_| report.outcome == Outcome::Fail) else {
+        let Some(artifacts) = report
+            .artifacts
+            .as_deref()
+            .filter(|_| matches!(report.outcome, Outcome::Fail | Outcome::Unsupported))
+        else {
             return;
         };
 

@@ -15,9 +15,10 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     missing.map(|need| reason(need, world)).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
 }
 
-/// Those of the reasons that hold on every operating system.
-pub(crate) fn lacking(scenario: &Scenario, world: World) -> Vec<String> {
-    let missing = scenario.needs.iter().filter(|need| !supports(scenario, world, **need));
+/// The faults of a scenario that a world has on no operating system.
+pub(crate) fn lacking_faults(scenario: &Scenario, world: World) -> Vec<String> {
+    let missing =
+        scenario.needs.iter().filter(|need| need.0 == "fault kind" && !supports(scenario, world, **need));
     missing.map(|need| reason(*need, world)).collect()
 }
 

@@ -1,7 +1,5 @@
 //! Steps and conditions reach the program itself, and commands can be expectations.
 
-use std::process::Command;
-
 use crate::folder::Folder;
 use crate::namespaces::{fails, kept, once, one_program, passes, run, shell};
 

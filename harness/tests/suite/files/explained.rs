@@ -60,11 +60,13 @@ pub(crate) fn the_folder_keeps_the_disk_of_a_failure_however_many_crashes_follow
 }
 
 pub(crate) fn a_run_that_exits_aborts_or_stands_still_keeps_its_log_disks_and_faults() {
-    for (how, reason) in [("exit", "exit status: 7"), ("abort", "SIGABRT"), ("standstill", "stood still")] {
+    for (how, code, reason) in
+        [("exit", 1, "exit status: 7"), ("abort", 1, "SIGABRT"), ("standstill", 69, "a limit of the harness")]
+    {
         let project = program("gives up", how, 1, CRASH, "timeout = '6s'");
         let temporary = tempfile::tempdir().expect("a folder");
         let mut command = project.command("regatta run --seed 1 --report out");
-        let output = crate::ended(command.env("TMPDIR", temporary.path()), 1);
+        let output = crate::ended(command.env("TMPDIR", temporary.path()), code);
         assert!(output.contains(reason) && output.contains("crash"), "{output}");
 
         assert!(read(&project, "log.txt").contains("start 1 has written"), "{how}");

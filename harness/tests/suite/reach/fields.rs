@@ -3,7 +3,14 @@
 use super::{Kind, Proof};
 
 pub(super) fn proofs(kind: Kind) -> Vec<Proof> {
-    let mut proofs = vec![of_a_process(), of_packets(), of_the_cluster(), of_messages(), of_loads(kind)];
+    let mut proofs = vec![
+        of_a_process(),
+        of_a_failed_step(),
+        of_packets(),
+        of_the_cluster(),
+        of_messages(),
+        of_loads(kind),
+    ];
     proofs.extend(of_broken_promises());
     proofs
 }
@@ -39,7 +46,6 @@ fn of_a_process() -> Proof {
         ("downs.count", "downs[0].count == 1"),
         ("steps.outcome", "steps.heard.outcome == 'ok'"),
         ("steps.reply", "steps.asked.reply.size() > 0"),
-        ("steps.error", "steps.missed.error != ''"),
         ("faults.active", "faults.down.active"),
         ("faults.hits", "faults.down.hits == 1"),
         ("faults.lasted_ms", "faults.down.lasted_ms >= 10"),
@@ -48,9 +54,18 @@ fn of_a_process() -> Proof {
         { await = 'nodes[0].ready' }, { fault = { id = 'down', crash = 'b' } }, { sleep = '10ms' },
         { await = 'nodes[0].names_count == 1 && nodes[0].groups.size() == 1' },
         { id = 'asked', call = { from = 'a', to = 'echo', payload = '40B' } },
-        { id = 'missed', call = { from = 'a', to = { name = 'nobody', node = 'a' }, expect = 'no-proc' } },
         { monitor = { from = 'a', to = 'it' } }, { kill = { process = 'it' } }, { await = 'downs.size() == 1' }";
     Proof { rows, processes: "{ on = 'a', behaviour = 'echo' }", steps: steps.to_owned(), ..Proof::default() }
+}
+
+fn of_a_failed_step() -> Proof {
+    Proof {
+        rows: vec![("steps.error", "never = \"steps.missed.error.contains('asleep')\"".to_owned())],
+        keys: "tolerate = ['failed-steps']".to_owned(),
+        steps: "{ id = 'missed', await = \"'asleep' in nodes[0].states\", within = '10ms' }".to_owned(),
+        fails_with: Some("expectation `steps-error`"),
+        ..Proof::default()
+    }
 }
 
 fn of_packets() -> Proof {

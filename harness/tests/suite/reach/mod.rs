@@ -56,7 +56,31 @@ pub(crate) fn trials() -> Vec<Trial> {
             trials.push(trial.with_ignored_flag(world == World::Docker || !is_linux));
         }
     }
+    trials.push(Trial::test("reach::check_names_a_fault_that_cannot_reach_its_node", || {
+        check_names_a_fault_that_cannot_reach_its_node();
+        Ok(())
+    }));
     trials
+}
+
+fn check_names_a_fault_that_cannot_reach_its_node() {
+    let file = |keys: &str, target: &str| {
+        Project::with_text(&format!(
+            "{keys}\nnode = [{{ name = 'a', cluster = false }}, {{ name = 'member' }}]
+             process = [{{ on = 'a', behaviour = 'sink' }}]
+             step = [{{ fault = {{ clock = '{target}', offset = '1h' }} }}]"
+        ))
+    };
+    for (keys, target, verb, code) in [
+        ("worlds = ['inproc']", "a", "check", exit::UNSUPPORTED),
+        ("worlds = ['sim', 'inproc']", "a", "check", exit::PASS),
+        ("worlds = ['inproc']", "all", "run", exit::PASS),
+        ("worlds = ['inproc']\ntolerate = ['idle-faults']", "a", "run", exit::PASS),
+    ] {
+        let report = file(keys, target).suite(&format!("regatta {verb}"), code.into());
+        assert!(report.contains("the fault `clock` cannot reach `a`"), "{report}");
+    }
+    assert!(!file("worlds = ['sim']", "a").suite("regatta check", 0).contains("cannot reach"));
 }
 
 fn each_variant_of_the_model_has_a_row_and_a_proof() {

@@ -38,7 +38,7 @@ pub struct Run {
     /// Scenario files, and folders to search for *.toml.
     #[arg(value_name = "PATH", default_value = "scenarios")]
     paths: Vec<PathBuf>,
-    /// Run in `inproc`, `process`, `docker` or `sim`, instead of the first world that each file names.
+    /// Run in `inproc`, `process`, `namespace`, `docker` or `sim`, instead of the first world that each file names.
     #[arg(long, value_name = "WORLD")]
     world: Option<World>,
     #[command(flatten)]

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use regatta_node::history::masked;
 use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
+use regatta_scenario::document::evidence::{CheckResult, Examined};
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
-use regatta_scenario::swarm::ANSWERS_AGAIN;
+use regatta_scenario::swarm::{ANSWERS_AGAIN, NO_PANIC};
 use regatta_text::plural;
 
+use super::remarks::Remarks;
 use super::source::Source;
 use crate::run::{RunReport, Skip, Undone, finding_about};
 
 /// The most expectations of one source that are counted. Only a generator that invents ids can have more.
 const CHECKS_MAX: usize = 10_000;
+/// In fewer runs, all added faults may miss a correct file by chance.
+const IDLE_RUNS_MIN: u64 = 6;
 
 /// What the runs of one source have judged.
 #[derive(Default)]
@@ -22,11 +25,12 @@ pub(super) struct Coverage {
     runs_with_faults: u64,
     /// By the id of the expectation.
     checks: BTreeMap<String, Counts>,
-    has_added_faults: bool,
+    /// Whether or not those have reached anything.
+    runs_with_added_faults: u64,
     /// In how many runs a `run` step has not succeeded, by its name and the reason.
     undone: BTreeMap<(String, Undone), u64>,
-    /// The notes and warnings that all passing runs have had, apart from their numbers.
-    notes: Option<Vec<String>>,
+    notes: Remarks,
+    warnings: Remarks,
     /// The first note of any run that says why power cuts were turned off.
     not_cut: Option<String>,
 }
@@ -40,6 +44,8 @@ struct Counts {
     skipped: BTreeMap<Skip, u64>,
     /// Whether a run with added faults had this expectation.
     met_added_faults: bool,
+    /// Whether `explore` has added it to a run to which it does not apply.
+    is_needless: bool,
 }
 
 impl Coverage {
@@ -47,9 +53,9 @@ impl Coverage {
         Self { is_of_generator: source.is_generator(), ..Self::default() }
     }
 
-    pub(super) fn add(&mut self, report: &RunReport, has_added_faults: bool) {
-        self.has_added_faults |= has_added_faults;
-        let has_struck = !report.timeline.faults.is_empty() || !report.fault_points.is_empty();
+    pub(super) fn add(&mut self, report: &RunReport, seed: u64, has_added_faults: bool) {
+        self.runs_with_added_faults += u64::from(has_added_faults);
+        let has_struck = !report.effective_faults().is_empty() || !report.fault_points.is_empty();
         let has_faults = has_struck && (has_added_faults || self.is_of_generator);
         self.runs_with_faults += u64::from(has_faults);
 
@@ -59,6 +65,10 @@ impl Coverage {
             }
             let counts = self.checks.entry(expectation.id.clone()).or_default();
             counts.met_added_faults |= has_added_faults;
+            if is_needless(report, &expectation.id) {
+                counts.is_needless = true;
+                continue;
+            }
             counts.met_faults |= has_faults;
 
             // A check whose failure is blamed on a known bug says nothing about other bugs.
@@ -85,10 +95,9 @@ impl Coverage {
             self.not_cut = report.notes.iter().find(|note| note.starts_with(NOT_CUT)).cloned();
         }
         if report.outcome == Outcome::Pass {
-            let is_own = |note: &&String| !note.starts_with(NOT_CUT);
-            let own = || report.notes.iter().chain(&report.warnings).filter(is_own);
-            let common = self.notes.get_or_insert_with(|| own().cloned().collect());
-            common.retain(|known| own().any(|note| masked(note) == masked(known)));
+            let notes = report.notes.iter().filter(|note| !note.starts_with(NOT_CUT));
+            self.notes.add(notes, report, seed, has_added_faults);
+            self.warnings.add(report.warnings.iter(), report, seed, has_added_faults);
         }
     }
 
@@ -102,7 +111,8 @@ impl Coverage {
             for id in file.expectations.iter().map(|it| it.id.clone()) {
                 if !rehearsal.judges(&id) {
                     shown.only_as_written.push(id);
-                } else if self.has_added_faults && !self.checks.get(&id).is_some_and(|it| it.met_added_faults)
+                } else if self.runs_with_added_faults > 0
+                    && !self.checks.get(&id).is_some_and(|it| it.met_added_faults)
                 {
                     omissions.push((
                         id,
@@ -112,7 +122,7 @@ impl Coverage {
             }
         }
 
-        for (id, counts) in &self.checks {
+        for (id, counts) in self.applicable_checks() {
             // Runs that did not pass are reported anyway. They matter here only if no other run has judged the check.
             let skipped =
                 counts.skipped.iter().filter(|(skip, _)| **skip != Skip::NoVerdict || counts.judged == 0);
@@ -133,17 +143,30 @@ impl Coverage {
                 Undone::NotReached => tolerated.not_reached = *runs,
             }
         }
-        shown.notes = self.notes.clone().unwrap_or_default();
+        shown.notes = self.notes.shown();
         shown.notes.extend(self.not_cut.clone().or_else(|| source.untested_files()));
+        shown.warnings = self.warnings.shown();
+        if self.runs_with_added_faults > 0 && self.runs_with_faults == 0 {
+            shown.warnings.push(format!(
+                "no added fault has reached anything in {}; explore more seeds or other `--faults`, \
+                 and keep clients working on nodes of their own",
+                plural(self.runs_with_added_faults, "run")
+            ));
+        }
+    }
+
+    fn applicable_checks(&self) -> impl Iterator<Item = (&String, &Counts)> {
+        self.checks.iter().filter(|(_, counts)| !counts.is_needless || counts.judged > 0)
     }
 
     /// Writes how often each check was judged, and which checks the search needs.
     fn report_counts(&self, source: &Source, shown: &mut explore::Source) {
         shown.runs_with_faults = self.runs_with_faults;
         for id in source.checks_under_faults() {
-            shown.checks.entry(id.to_owned()).or_default().is_required = self.runs_with_faults > 0;
+            shown.checks.entry(id.to_owned()).or_default().is_required =
+                self.runs_with_faults > 0 || self.runs_with_added_faults >= IDLE_RUNS_MIN;
         }
-        for (id, counts) in &self.checks {
+        for (id, counts) in self.applicable_checks() {
             let runs = shown.checks.entry(id.clone()).or_default();
             runs.total = counts.judged;
             runs.with_faults = counts.judged_with_faults;
@@ -153,4 +176,17 @@ impl Coverage {
             runs.is_required |= counts.met_faults && (self.is_of_generator || is_hindered);
         }
     }
+}
+
+/// Whether this is a check that `explore` adds to any file, and that has no subject in this one.
+fn is_needless(report: &RunReport, id: &str) -> bool {
+    let processes = &report.scenario.processes;
+    let has_no_subject = match id {
+        NO_PANIC => !processes.is_empty() && processes.iter().all(|it| it.program.is_some()),
+        // With a client, its evidence is a number of answers.
+        ANSWERS_AGAIN => true,
+        _ => false,
+    };
+    let mut checks = report.evidence.iter().flat_map(|evidence| &evidence.checks);
+    has_no_subject && checks.any(|it| it.id == id && it.result == CheckResult::Held(Examined::Ran))
 }

@@ -18,6 +18,7 @@ mod excuses;
 mod keep;
 mod known;
 mod rehearsal;
+mod remarks;
 mod search;
 mod source;
 mod tally;

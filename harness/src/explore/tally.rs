@@ -127,7 +127,7 @@ impl Tally {
             Ok(report) => report,
             Err(mistakes) => return self.add_mistakes(source, seed, mistakes),
         };
-        self.coverage[source].add(&report, origin == Origin::AddedFaults);
+        self.coverage[source].add(&report, seed, origin == Origin::AddedFaults);
         let document = &mut self.document;
         if origin != Origin::Rehearsal {
             document.end_seed = document.end_seed.max(seed + 1);
@@ -138,8 +138,8 @@ impl Tally {
         {
             add(&mut document.situations, name, u64::from(*held));
         }
-        for fault in &report.timeline.faults {
-            add(&mut document.faults, kind_of(&fault.name, &report.scenario), 1);
+        for (name, count) in report.effective_faults() {
+            add(&mut document.faults, kind_of(name, &report.scenario), count);
         }
         for (name, count) in &report.fault_points {
             add(&mut document.fault_points, name, *count);
@@ -258,7 +258,7 @@ pub(super) fn describe(discovery: &mut Discovery, finding: &Finding, report: &Ru
 }
 
 /// The kind of the fault that a timeline calls by this name, which is its id if it has one.
-fn kind_of<'a>(name: &'a str, scenario: &Scenario) -> &'a str {
+pub(super) fn kind_of<'a>(name: &'a str, scenario: &Scenario) -> &'a str {
     scenario.faults().find(|fault| fault.id.as_deref() == Some(name)).map_or(name, |fault| fault.name)
 }
 

@@ -1,6 +1,6 @@
 //! The evidence of runs that have passed, in one line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regatta_node::history::CALL;
 use regatta_scenario::document::evidence::{CheckResult, Evidence, Examined};
@@ -37,7 +37,7 @@ fn faults(runs: &[&Evidence]) -> Option<String> {
     let all = || runs.iter().flat_map(|run| &run.faults);
     let faults = counted(all().count() as u64, "fault")?;
     let packets = counted(all().map(|fault| fault.packets).sum(), "packet");
-    let nodes = counted(all().map(|fault| fault.nodes.len() as u64).sum(), "node");
+    let nodes = counted(all().flat_map(|fault| &fault.nodes).collect::<BTreeSet<_>>().len() as u64, "node");
     let reached = joined([packets, nodes], " and ").unwrap_or_else(|| "nothing".to_owned());
     let more = counted(sum(runs, |run| run.faults_left_out), "later fault");
     joined([Some(format!("{faults} hit {reached}")), more], ", before ")

@@ -200,7 +200,17 @@ fn judged_checks(out: &mut Output<'_>, source: &Source) {
 /// Names the checks that make the search invalid.
 fn untested_checks(out: &mut Output<'_>, source: &Source) {
     let ids: Vec<&str> = source.untested_checks().collect();
-    if !ids.is_empty() {
+    if ids.is_empty() {
+        return;
+    }
+    if source.runs_with_faults == 0 {
+        let text = format!(
+            "{} in {}: not judged under faults, because none has reached anything",
+            ids.join(", "),
+            source.name
+        );
+        entry(out, "invalid", Style::new().yellow(), &text);
+    } else {
         let text = format!(
             "{} in {}: judged in none of {} with faults; explore more seeds or fewer `--faults`, \
              or give `despite = []` to an expectation that need not hold under faults",
@@ -212,7 +222,7 @@ fn untested_checks(out: &mut Output<'_>, source: &Source) {
     }
 }
 
-/// Writes one entry for all checks of a source that have the same reason, and then its notes.
+/// Writes one entry for all checks of a source that have the same reason, and then its warnings and notes.
 fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
     let mut groups: BTreeMap<(bool, &str), Vec<&str>> = BTreeMap::new();
     for check in &source.unjudged_checks {
@@ -225,6 +235,9 @@ fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
             ("not judged", Style::new().yellow())
         };
         entry(out, word, style, &format!("{} in {}: {reason}", ids.join(", "), source.name));
+    }
+    for warning in &source.warnings {
+        entry(out, "warning", Style::new().yellow(), &format!("{}: {warning}", source.name));
     }
     for note in &source.notes {
         entry(out, "note", Style::new().dimmed(), &format!("{}: {note}", source.name));
@@ -295,6 +308,7 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
 
     let never_judged: usize = exploration.sources.iter().map(never_judged).sum();
     let untested = exploration.sources.iter().flat_map(Source::untested_checks).count();
+    let warnings: usize = exploration.sources.iter().map(|source| source.warnings.len()).sum();
     let at_limits: u64 = exploration.limits.iter().map(|limit| limit.runs).sum();
     let (verdict, colour) = match findings.len() {
         0 if at_limits > 0 => {
@@ -318,6 +332,9 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         }
         0 if exploration.sources.iter().any(|source| !source.tolerated_steps.is_empty()) => {
             ("no finding, but not every `run` step succeeded".to_owned(), Style::new().yellow())
+        }
+        0 if warnings > 0 => {
+            (format!("no finding, but {}", plural(warnings, "warning")), Style::new().yellow())
         }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),

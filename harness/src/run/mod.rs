@@ -31,6 +31,6 @@ pub use session::{Breakpoint, Moment, RunOptions};
 pub(crate) use session::{FaultOrigin, FaultRecord, StepOutcome};
 pub use single::run;
 pub use verdict::RunReport;
-pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, finding_about};
+pub(crate) use verdict::{Artifacts, COMMAND, HALF_RECOVERED, Skip, Undone, finding_about};
 
 pub use regatta_node::instrument::{Situation, declared_situations};

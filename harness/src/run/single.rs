@@ -280,6 +280,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     }
     report.virtual_time = Some(recorder.now());
     report.escapes = sim.escapes();
+    report.warn_of_real_threads();
     finish(report, &context, &*backend);
     Ok(())
 }

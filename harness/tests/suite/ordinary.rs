@@ -274,6 +274,9 @@ pub(crate) fn a_run_that_does_not_repeat_names_the_thread_or_the_socket() {
     {
         let text = with_mistake(what, "['sim']").suite("regatta run --twice", 2);
         assert!(text.contains(&format!("that may be because {cause}\n")), "{text}");
+
+        let text = with_mistake(what, "['sim']").suite("regatta run", 0);
+        assert_eq!(text.contains("whose panics `no-panic` does not see"), what == "thread", "{text}");
     }
 }
 

@@ -72,3 +72,30 @@ fn a_history_that_nothing_judges_makes_the_run_invalid_and_check_warns_of_it() {
         assert_eq!(text.contains("no expectation judges this history"), warns, "{text}");
     }
 }
+
+#[test]
+fn an_empty_history_is_invalid_for_a_checker_and_for_a_command() {
+    let audit = "expect = [{ id = 'it', run = { on = 'n', command = ['cat', '{{history}}'] } }]";
+    for keys in [JUDGED, audit] {
+        runs(&scenario("ok", keys).replace("echo", ":"), 2, &["`ann` printed no operation; flush"]);
+    }
+    assert_eq!(runs(&scenario("ok", audit), 0, &[])["warnings"], Value::Null);
+}
+
+#[test]
+fn a_pass_names_what_its_checks_of_programs_cannot_show() {
+    let keys = "fault_points = 0.5
+        expect = [
+            { id = 'it', history = 'jepsen' },
+            { id = 'calm', history = 'no-panic' },
+            { id = 'audit', run = { on = 'n', command = ['sh', '-c', 'echo no such table >&2'] } },
+        ]";
+    let put = "say invoke put; say ok put; ";
+    let parts = [
+        "cannot see into programs",
+        "ends with: no such table",
+        "have the same value",
+        "does not count fault points",
+    ];
+    runs(&scenario("ok", keys).replace(put, &put.repeat(5)), 0, &parts);
+}

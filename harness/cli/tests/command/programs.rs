@@ -161,7 +161,7 @@ fn an_expected_command_passes_fails_or_cannot_run() {
     let parts = ["expectation `audit`", "exit status: 4", "output-expect-1-n.txt"];
     assert!(ended.code == Some(1) && parts.iter().all(|part| ended.text.contains(part)), "{}", ended.text);
     assert_eq!(text(&folder, "output-expect-1-n.txt").lines().count(), 30);
-    fails(&(file.clone() + &audit("sleep 99") + "within = '50ms'"), &["was killed after"]);
+    fails(&(file.clone() + &audit("sleep 99") + "within = '50ms'"), &["was killed after", "`within`"]);
 
     for (rest, why) in [
         (step("kill = { node = 'n' }") + &audit("true"), "does not run"),
@@ -212,6 +212,7 @@ fn explore_and_shrink_judge_an_expected_command() {
         file(write, &step("sleep = '2s'"));
         let ended = folder.regatta("explore it.toml --seeds 1..2 --faults crash --no-shrink".split(' '));
         assert_eq!(ended.code, Some(code), "{}", ended.text);
+        assert!(!ended.text.contains("explore-no-panic"), "{}", ended.text);
         assert_eq!(ended.text.contains("the command fails"), code == 1, "{}", ended.text);
     }
 

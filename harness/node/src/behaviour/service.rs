@@ -241,6 +241,13 @@ impl Setup {
     /// Conditions read `'leader' in n.states`, and a fault can choose `{ in_state = "leader" }`. `regatta explore` aims some of
     /// its faults at the states that it has seen.
     pub fn report_state(&self, state: &str, holds: bool) {
+        if !holds {
+            let mut denied = self.shared.denied_states.lock();
+            if denied.len() < STATES_MAX && !denied.contains(state) {
+                denied.insert(state.to_owned());
+            }
+        }
+
         let mut states = self.states.0.lock();
         if holds == states.contains(state) {
             return;

@@ -1,6 +1,6 @@
 //! What the processes and nodes of one run share with the harness.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -50,6 +50,8 @@ pub struct SharedState {
     pub(super) common: CommonValues,
     /// Whether clients must begin no more operations.
     pub(crate) is_at_rest: AtomicBool,
+    /// The first states that nodes of this OS process have reported as false. Unless they held before, they leave no event.
+    pub denied_states: Mutex<BTreeSet<String>>,
     hosts: OnceLock<Vec<Host>>,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.

@@ -19,6 +19,8 @@ use super::register::LINEARIZABLE;
 pub const CALL: &str = "call";
 /// The kinds whose answer depends on the state, in the built-in models.
 const READS: [&str; 4] = ["read", "get", "dequeue", "cas"];
+/// The kinds that replace a value, in the built-in models.
+const OVERWRITES: [&str; 2] = ["write", "put"];
 /// A checker with more kinds has data for inputs, such as keys, and not the names of variants.
 const KINDS_MAX: usize = 32;
 /// A longer text is data too.
@@ -50,6 +52,8 @@ pub struct Operation {
     pub end: End,
     /// What its result says about the state of the service.
     pub shows: Shows,
+    /// The value of a `write` or a `put`. That of a program is known once it is confirmed.
+    pub written: Option<String>,
 }
 
 /// How an operation ended.
@@ -183,6 +187,11 @@ impl Client {
         let is_read = READS.contains(&operation.kind.as_str());
         match (self.log.checker.as_str(), &end) {
             (JEPSEN, _) if is_read => operation.shows = shown_by_line(&result),
+            (JEPSEN, End::Answered) if OVERWRITES.contains(&operation.kind.as_str()) => {
+                let line = line(&result);
+                let value = line.as_ref().and_then(Log::last_answer);
+                operation.written = value.filter(|it| **it != jepsen::Value::Nil).map(ToString::to_string);
+            }
             (JEPSEN, _) => {}
             (_, End::Answered) if is_read => {
                 let is_absent = result.is_null() || result == "empty" || result["value"] == "";
@@ -211,8 +220,15 @@ impl Client {
         self.unended.insert(id, index);
         self.open.insert(index);
         self.answers.entry(kind.clone()).or_default();
-        let operation =
-            Operation { kind, begun_ns: at_ns, ended_ns: u64::MAX, end: End::Open, shows: Shows::Nothing };
+        let written = argument(input).filter(|_| OVERWRITES.contains(&kind.as_str())).map(Value::to_string);
+        let operation = Operation {
+            kind,
+            begun_ns: at_ns,
+            ended_ns: u64::MAX,
+            end: End::Open,
+            shows: Shows::Nothing,
+            written,
+        };
         self.log.operations.push(operation);
     }
 
@@ -261,6 +277,11 @@ fn variant(input: &Value) -> Option<&str> {
         Value::Object(fields) if fields.len() == 1 => fields.keys().next().map(String::as_str),
         _ => input.as_str(),
     }
+}
+
+/// What that variant holds.
+fn argument(input: &Value) -> Option<&Value> {
+    input.get(1).unwrap_or(input).as_object()?.values().next()
 }
 
 fn is_name(text: &str) -> bool {

@@ -21,6 +21,15 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// So much of a command's output is its answer.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
+/// What a probe that succeeds has said.
+#[derive(Default)]
+pub(crate) struct Answer {
+    /// The body, or the standard output.
+    pub(crate) text: String,
+    /// The last lines of the standard error, each after a line break.
+    pub(crate) errors: String,
+}
+
 /// Why a probe has not succeeded.
 #[derive(Debug, Clone, Error, Serialize, Deserialize)]
 pub enum NoAnswer {
@@ -46,14 +55,14 @@ impl NoAnswer {
 ///
 /// # Errors
 /// Why the probe has failed.
-pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup) -> Result<String, NoAnswer> {
+pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, NoAnswer> {
     let answer = match &probe.kind {
         ProbeKind::Port(port) => {
             let address = setup.host().port(*port);
             TcpStream::connect(address)
                 .await
                 .map_err(|error| NoAnswer::Failed(format!("{address}: {error}")))?;
-            String::new()
+            Answer::default()
         }
         ProbeKind::Http { port, path } => {
             let address = setup.host().port(*port);
@@ -63,7 +72,7 @@ pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup)
             if !(200..300).contains(&response.status()) {
                 return Err(failed(&format!("status {}", response.status())));
             }
-            response.text().await.map_err(|error| failed(&error))?
+            Answer { text: response.text().await.map_err(|error| failed(&error))?, ..Answer::default() }
         }
         ProbeKind::Command(line) => output(line, transcript, setup).await?,
     };
@@ -71,11 +80,11 @@ pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup)
     let wanted =
         probe.contains.as_ref().map(|text| fill(text, setup)).transpose().map_err(NoAnswer::Broken)?;
     let wanted = wanted.as_deref().unwrap_or_default().to_string_lossy();
-    if answer.contains(&*wanted) {
+    if answer.text.contains(&*wanted) {
         return Ok(answer);
     }
     let last = LastLines::default();
-    answer.lines().for_each(|line| last.push(line));
+    answer.text.lines().for_each(|line| last.push(line));
     Err(NoAnswer::Failed(last.below(format!("the answer lacks {wanted:?}"))))
 }
 
@@ -89,7 +98,7 @@ pub(super) async fn ask_until(
     patience: Duration,
     within: Duration,
     setup: &Setup,
-) -> Result<String, NoAnswer> {
+) -> Result<Answer, NoAnswer> {
     let mut failure = "no answer".to_owned();
     let succeeds = async {
         loop {
@@ -115,24 +124,26 @@ pub(crate) async fn run_command(
     of: CommandOf,
     within: Duration,
     setup: &Setup,
-) -> Result<String, NoAnswer> {
+) -> Result<Answer, NoAnswer> {
     let transcript = CommandFiles::open(&setup.shared).map_err(without_file)?.transcript(of, &setup.node);
     let answer = if run.retry {
         let answer = ask_until(&run.probe, Some(&transcript), within, within, setup).await;
         answer.map_err(|why| why.reworded(|why| format!("it is given up {why}")))?
     } else {
-        let late =
-            format!("the command was killed after {} s, and may have had an effect", within.as_secs_f64());
+        let late = format!(
+            "the command was killed after {} s, and may have had an effect; `within` sets that limit",
+            within.as_secs_f64()
+        );
         timeout(within, ask(&run.probe, Some(&transcript), setup))
             .await
             .map_err(|_| NoAnswer::Failed(late))??
     };
     let last = LastLines::default();
-    answer.lines().for_each(|line| last.log(line, setup));
-    Ok(answer.trim().to_owned())
+    answer.text.lines().for_each(|line| last.log(line, setup));
+    Ok(Answer { text: answer.text.trim().to_owned(), ..answer })
 }
 
-async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<String, NoAnswer> {
+async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, NoAnswer> {
     let transcript = transcript.map(Transcript::begin).transpose().map_err(without_file)?;
     let child = Child::start(line, Stdio::piped(), setup).map_err(NoAnswer::Broken)?;
     let name = child.name.clone();
@@ -147,8 +158,13 @@ async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) ->
             answer.push_str(line);
         }
     };
+    let errors = LastLines::default();
+    let on_stderr = |line: &str| {
+        keep(line);
+        errors.push(line);
+    };
 
-    let status = child.finish(on_stdout, keep).await.map_err(NoAnswer::Broken)?;
+    let status = child.finish(on_stdout, on_stderr).await.map_err(NoAnswer::Broken)?;
     if !status.success() {
         Err(NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}"))))
     } else if answer.len() > ANSWER_BYTES_MAX {
@@ -156,7 +172,7 @@ async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) ->
             "`{name}` has printed more than {ANSWER_BYTES_MAX} bytes; let it print less"
         )))
     } else {
-        Ok(answer)
+        Ok(Answer { text: answer, errors: errors.below(String::new()) })
     }
 }
 

@@ -25,7 +25,7 @@ pub enum NodeCommand {
     Ready,
     /// Run the command of the step with this index. Replies its output.
     Run { step: usize, within: Duration },
-    /// Run the command of the expectation with this index. Replies a `Result<(), NoAnswer>`.
+    /// Run the command of the expectation with this index. Replies the end of its standard error, as a `Result<String, NoAnswer>`.
     RunExpected { expectation: usize, within: Duration },
     /// Like [`Rest`](Self::Rest), and wait until the programs that are clients have ended.
     EndClients,

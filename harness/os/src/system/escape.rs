@@ -36,7 +36,8 @@ pub enum Escape {
 
 impl Escape {
     /// What a node has done, as the rest of a sentence.
-    fn describe(&self) -> String {
+    #[must_use]
+    pub fn describe(&self) -> String {
         match self {
             Self::Socket => "has opened a real socket".to_owned(),
             Self::Thread => "has started a thread".to_owned(),

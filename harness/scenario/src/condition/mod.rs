@@ -165,6 +165,23 @@ impl Condition {
         self.source.split(|c: char| !c.is_alphanumeric() && c != '_')
     }
 
+    /// The text `x` of each `'x' in ….states`.
+    #[doc(hidden)]
+    pub fn states(&self) -> impl Iterator<Item = &str> {
+        quoted(&self.source).into_iter().filter_map(|place| {
+            let rest = self.source[place.end..].trim_start().strip_prefix("in")?.trim_start();
+            // The operand ends at the first operator or space outside of its own brackets.
+            let mut depth = 0;
+            let end = rest.find(|c: char| {
+                let is_outside = depth == 0;
+                depth += i32::from("([".contains(c)) - i32::from(")]".contains(c));
+                is_outside && !c.is_alphanumeric() && !"_.([".contains(c)
+            });
+            let text = self.source[place].strip_prefix(['\'', '"'])?.trim_matches(['\'', '"']);
+            rest[..end.unwrap_or(rest.len())].ends_with(".states").then_some(text)
+        })
+    }
+
     /// Whether the condition holds for `observation`.
     ///
     /// # Errors

@@ -43,7 +43,7 @@ pub struct Exploration {
     pub sources: Vec<Source>,
     /// For each `sometimes!` of the project, the number of runs in which it held.
     pub situations: BTreeMap<String, u64>,
-    /// For each kind of fault, how many began. A kind that seeds may add, but that no run had, has 0.
+    /// For each kind of fault, how many reached a packet or a node. Each kind that seeds may add is listed.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
     /// For each `fault_point!` that fired, how often it did.
@@ -114,10 +114,13 @@ pub struct Source {
     /// The checks that some or all of its runs left out or weakened. A check has one entry for each reason.
     #[serde(default)]
     pub unjudged_checks: Vec<UnjudgedCheck>,
-    /// The notes that each of its passing runs had. They limit what these runs prove.
+    /// The notes of all its passing runs, or of all with one kind of fault. They limit what these runs prove.
     #[serde(default)]
     pub notes: Vec<String>,
-    /// The number of its runs in which a fault began. For a file, only the runs with added faults count.
+    /// What its passing runs have left untested, and signs that the service has not fully recovered.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// The number of its runs in which a fault reached something. For a file, only the runs with added faults count.
     #[serde(default)]
     pub runs_with_faults: u64,
     /// How often each expectation was judged, by id.

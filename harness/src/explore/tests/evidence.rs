@@ -51,3 +51,51 @@ fn runs_at_a_limit_of_the_harness_are_neither_findings_nor_passes() {
     }
     assert_prints(&tally.document, &["use another", "seeds 1 2", "2 runs ended at a limit of the harness"]);
 }
+
+#[test]
+fn a_search_whose_faults_reach_nothing_is_invalid_unless_it_is_short() {
+    let bench = Bench::new(Behaviours::default());
+    let explore = |family, seeds| {
+        let text = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2, cluster = false }]
+            process = [{ on = 'n', behaviour = 'sink' }]\nstep = [{ sleep = '100ms' }]
+            expect = [{ id = 'two', always = 'nodes.size() > 1', despite = 'all' }]";
+        let scenario = source::read(Path::new("f.toml"), text, 0, &bench.options).expect("it is valid");
+        bench.explore(Source::file(scenario, &[family]), seeds)
+    };
+    for family in [FaultFamily::Partition, FaultFamily::FaultPoints] {
+        let idle = explore(family, 0..8);
+        assert_eq!(idle.exit_code(), exit::INVALID);
+        assert_prints(&idle, &["0 with faults", "none has reached anything", "faults  none"]);
+    }
+
+    let short = explore(FaultFamily::Partition, 1..2);
+    assert_prints(&short, &["no added fault has reached anything in 1 run", "no finding, but"]);
+    let busy = explore(FaultFamily::Crash, 0..8);
+    assert_eq!([short.exit_code(), busy.exit_code()], [exit::PASS; 2]);
+    assert!(!printed(&busy).contains("answers-again"), "there is no client");
+}
+
+#[test]
+fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() {
+    let options = RunOptions::default();
+    let sources = [generator(|_| "step = [{ sleep = '1ms' }]".to_owned())];
+    let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
+    let passed = run::run(Arc::new(scenario), World::Sim, &options);
+
+    let mut tally = Tally::new(0, &sources);
+    for (seed, origin, warnings) in [
+        (0, Origin::AsWritten, &[][..]),
+        (2, Origin::AddedFaults, &["7 missed", run::HALF_RECOVERED]),
+        (1, Origin::AddedFaults, &["4 missed", "by chance"]),
+    ] {
+        let warnings = warnings.iter().map(ToString::to_string).collect();
+        let result = Ok(RunReport { warnings, ..passed.clone() });
+        tally.add(Trial { source: 0, seed, origin, twice: false, result });
+    }
+    tally.close(&sources);
+    assert_prints(
+        &tally.document,
+        &["warning  g: in 2 of 3 passing runs, as with seed 1: 4 missed", run::HALF_RECOVERED],
+    );
+    assert!(!printed(&tally.document).contains("by chance"));
+}

@@ -89,8 +89,10 @@ impl ScenarioRunner {
 
         let of = CommandOf::Expectation(index);
         for node in self.session.targets(&run.on).map_err(not_run)? {
-            let answer: Result<(), NoAnswer> = self.run_on(&node, of, within).await.map_err(not_run)?;
-            answer.map_err(|why| command::failed(&self.session, &node, &of.file_name(&node), why))?;
+            let answer: Result<String, NoAnswer> = self.run_on(&node, of, within).await.map_err(not_run)?;
+            let errors =
+                answer.map_err(|why| command::failed(&self.session, &node, &of.file_name(&node), why))?;
+            command::warn_of_errors(&self.session, index, &errors);
         }
         Ok(())
     }

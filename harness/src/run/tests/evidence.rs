@@ -23,11 +23,18 @@ enum Account {
 }
 
 /// A correct register. It refuses the kind `args.refuses`, and with `args.hangs` it answers nothing.
+/// After a restart, it refuses the kind `args.loses`.
 async fn perform(client: Client, input: RegisterInput<u64>) -> Result<Reply<u64>, Failure> {
     if client.setup.number("hangs", 0) > 0 {
         std::future::pending::<()>().await;
     }
     let value = client.setup.shared::<Mutex<Option<u64>>>();
+    let is_write = matches!(input, RegisterInput::Write(_));
+    if client.setup.starts_before() > 0
+        && client.setup.text("loses") == Some(if is_write { "write" } else { "read" })
+    {
+        return Err(Failure::NoEffect("503".to_owned()));
+    }
     match (input, client.setup.text("refuses")) {
         (RegisterInput::Write(new), None | Some("read")) => {
             *value.lock() = Some(new);
@@ -45,6 +52,23 @@ fn played(text: &str) -> RunReport {
     let mut behaviours = Behaviours::default();
     behaviours.add_client("user", Register::default(), draw, perform);
     behaviours.add_client("writer", Register::default(), |_| RegisterInput::Write(1), perform);
+    let same =
+        |random: &mut Random| if random.happens(0.5) { RegisterInput::Read } else { RegisterInput::Write(1) };
+    behaviours.add_client("repeater", Register::default(), same, perform);
+    behaviours.add_workload("reporter", async |client, _| {
+        client.setup.report_state("leader", true);
+        client.setup.report_state("broken", false);
+        Ok(())
+    });
+    behaviours.add_client(
+        "taker",
+        from_fn((), |(), input: &String| u64::from(input == "size")),
+        |random| if random.happens(0.5) { "size" } else { "dequeue" }.to_owned(),
+        async |client, input| match input.as_str() {
+            "dequeue" if client.setup.starts_before() > 0 => Err(Failure::NoEffect("empty".to_owned())),
+            kind => Ok(u64::from(kind == "size")),
+        },
+    );
     behaviours.add_workload("visitor", async |_, _| Ok(()));
     behaviours.add_client(
         "saver",
@@ -57,7 +81,8 @@ fn played(text: &str) -> RunReport {
         },
     );
 
-    let text = format!("about = 'x'\ntimeout = '60s'\nnode = [{{ name = 'n', count = 2 }}]\n{text}");
+    let spare = if text.contains("'spare'") { "{ name = 'spare', cluster = false }" } else { "" };
+    let text = format!("about = 'x'\ntimeout = '60s'\nnode = [{{ name = 'n', count = 2 }}, {spare}]\n{text}");
     let mut cells =
         load_str("x.toml", &text, &behaviours.vocabulary()).unwrap_or_else(|wrong| panic!("{wrong}"));
     run(Arc::new(cells.swap_remove(0)), World::Sim, &RunOptions { behaviours, ..RunOptions::default() })
@@ -258,4 +283,57 @@ fn a_fault_that_reaches_nothing_gets_a_warning_where_the_run_stays_valid() {
     };
     warns(&nemesis("{ crash = { in_state = 'leader' } }"), "none reports the state `leader`");
     is_clean(&nemesis(""));
+}
+
+#[test]
+fn a_kind_that_is_not_answered_again_gets_a_warning_unless_it_may_be_refused() {
+    let steps = "{ sleep = '1s' }, { restart = { node = 'n1' } }, { sleep = '2s' }";
+    for kind in ["read", "write"] {
+        let file = clients(&[&format!("loses = '{kind}'")], steps, JUDGED);
+        warns(&file, &format!("only in part: after the last fault, no `{kind}` of `user` was answered"));
+    }
+    is_clean(&clients(&[""], steps, JUDGED));
+    is_clean(&clients(&[""], steps, JUDGED).replace("user", "taker"));
+}
+
+#[test]
+fn a_state_that_no_node_enters_gets_a_warning_unless_it_is_known_and_forbidden() {
+    let file = |never: &str| {
+        clients(&[""], SLEEP, &format!("expect = [{{ id = 'it', never = \"{never}\" }}]"))
+            .replace("user", "reporter")
+    };
+    let both = "'leader' in nodes[0].states && ('leader' in nodes[0 + 1].states)";
+    is_clean(&file(both));
+    is_clean(&file("nodes.exists(n, 'broken' in n.states)"));
+    warns(&file(&both.replace("('leader", "('broken")), "no node has entered `broken`");
+    warns(&file("nodes.exists(n, 'Broken' in n.states)"), "entered `Broken`; the states seen are `leader`");
+}
+
+#[test]
+fn each_listed_strike_is_judged_alone() {
+    let file = |args: &str, at: &str| {
+        let strike = |at: &str| format!("{{ at = '{at}', crash = 'n2', hold = '1ms' }}");
+        let rest = format!("nemesis = [{{ strikes = [{}, {}] }}]\n{JUDGED}", strike("500ms"), strike(at));
+        clients(&[args], "{ sleep = '3s' }", &rest)
+    };
+    // These crashes are too short to meet an operation.
+    is_clean(&file("", "2s"));
+    warns(&file("count = 20", "2s"), "was answered once the fault `crash` of the nemesis at 2.");
+    warns(&file("", "9s"), "only 1 of the 2 `strikes`");
+}
+
+#[test]
+fn a_crash_with_nothing_to_lose_gets_a_warning() {
+    let early = "{ kill = { node = 'n2' } }, { sleep = '1s' }";
+    warns(&clients(&[""], early, JUDGED), "no write of `user` was confirmed before a crash");
+
+    let steps = "{ sleep = '1s' }, { fault = { crash = 'spare', hold = '100ms' } }, { sleep = '1s' }";
+    let file = clients(&[""], steps, JUDGED);
+    assert!(warns(&file, "no process or load runs on `spare`").effective_faults().is_empty());
+    assert_eq!(is_clean(&file.replace("n1", "spare")).effective_faults()["crash"], 1);
+}
+
+#[test]
+fn writes_of_one_value_get_a_warning() {
+    warns(&clients(&[""], "{ sleep = '2s' }", JUDGED).replace("user", "repeater"), "have the same value");
 }

@@ -12,7 +12,7 @@ use regatta_scenario::condition::Condition;
 use regatta_scenario::document::evidence::{CheckEvidence, Evidence, Examined, ToleratedStep};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, Rule, Tolerance};
+use regatta_scenario::model::{Expectation, JEPSEN, Rule, Tolerance};
 use regatta_scenario::swarm;
 use regatta_text::name_text;
 
@@ -20,7 +20,7 @@ use super::clients::{Clients, declared};
 use super::grounds::{Checked, Gap, Grounds};
 use super::judge::{collect_history, collect_panics, is_judged, mention_panic};
 use super::strikes::Strikes;
-use super::{command, doubts, linear};
+use super::{command, doubts, linear, recovery};
 use crate::run::inject::rule_of;
 use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
@@ -105,7 +105,18 @@ impl<'a> Checks<'a> {
         }
         match &expectation.rule {
             Rule::History(name) => self.check_history(name, expectation),
-            Rule::Command { .. } => command::check(self.session, expectation),
+            Rule::Command { run, .. } => match command::check(self.session, expectation) {
+                Checked::Held(_)
+                    if run.reads_history()
+                        && self.history().is_some()
+                        && self.clients().operations(JEPSEN).next().is_none() =>
+                {
+                    let why = self.clients().silence(JEPSEN);
+                    let why = why.as_deref().unwrap_or("no client has printed an operation");
+                    Checked::Vacuous(format!("the command has read an empty history: {why}"))
+                }
+                checked => checked,
+            },
             Rule::Always(condition)
             | Rule::Never(condition)
             | Rule::Sometimes(condition)
@@ -172,8 +183,17 @@ impl<'a> Checks<'a> {
         };
 
         match behaviours.linearizability.get(name) {
-            Some(checker) => linear::check(session, name, &**checker, history)
-                .map_or_else(|| self.clients().examined_by(name, expectation.answered), Checked::from),
+            Some(checker) => match linear::check(session, name, &**checker, history) {
+                Some(mut found) => {
+                    if found.outcome == Outcome::Invalid
+                        && let Some(why) = self.clients().silence(name)
+                    {
+                        found.message += &format!("\n{why}");
+                    }
+                    found.into()
+                }
+                None => self.clients().examined_by(name, expectation.answered),
+            },
             None if expectation.answered.is_some() => without_clients(name).into(),
             None => self.check_plain(name, built_in.and_then(Subject::of), history),
         }
@@ -278,6 +298,9 @@ impl<'a> Checks<'a> {
             )));
         }
         let strikes = Strikes::new(self.session, self.clients());
+        // First, because only so many warnings are listed.
+        let lost = strikes.span().map(|faults| recovery::lost_kinds(self.clients(), &faults));
+        gaps.splice(..0, lost.into_iter().flatten().map(Gap::Warning));
         gaps.extend(strikes.gaps());
         let (faults, faults_left_out) = strikes.evidence();
 

@@ -23,6 +23,8 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 const HUNG_AFTER: Duration = Duration::from_secs(10);
 /// The kinds that no built-in model can refuse.
 const WRITES: [&str; 4] = ["write", "put", "append", "enqueue"];
+/// Fewer writes may have the same value by chance.
+const SAME_WRITES_MIN: usize = 5;
 
 /// The clients of a run, including those without an operation.
 pub(super) struct Clients<'a> {
@@ -92,7 +94,7 @@ impl<'a> Clients<'a> {
     }
 
     /// Names the clients that could have worked, and have not.
-    fn silence(&self, checker: &str) -> Option<String> {
+    pub(super) fn silence(&self, checker: &str) -> Option<String> {
         // A node that a step starts may have come too late.
         let had_time = |log: &ClientLog| {
             self.is_awake(log)
@@ -188,9 +190,19 @@ impl<'a> Clients<'a> {
                     "no read of `{checker}` was answered, so only `answered` could have failed"
                 ));
             }
+            Shows::State if self.writes_one_value(checker) => all.push(format!(
+                "all writes of `{checker}` have the same value, so a lost or stale one cannot show; write distinct values"
+            )),
             _ => {}
         }
         all
+    }
+
+    fn writes_one_value(&self, checker: &str) -> bool {
+        let values: Vec<&String> = self.operations(checker).filter_map(|it| it.written.as_ref()).collect();
+        let has_other_changes =
+            self.operations(checker).any(|it| matches!(it.kind.as_str(), "cas" | "append"));
+        values.len() >= SAME_WRITES_MIN && values.iter().all(|it| *it == values[0]) && !has_other_changes
     }
 
     /// A sentence for each kind of operation that was tried, and never answered.

@@ -4,6 +4,7 @@ use regatta_node::world::NoAnswer;
 use regatta_scenario::document::evidence::Examined;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Expectation;
+use regatta_text::name_text;
 
 use super::grounds::Checked;
 use crate::run::session::{Session, finding};
@@ -14,6 +15,17 @@ pub(super) fn check(session: &Session, expectation: &Expectation) -> Checked {
         Some(Ok(())) => Checked::Held(Examined::Ran),
         Some(Err(found)) => found.clone().into(),
         None => Checked::CutShort,
+    }
+}
+
+/// Shows the end of the standard error of the expectation with this index. A pipe succeeds even if its first command fails.
+pub(crate) fn warn_of_errors(session: &Session, index: usize, errors: &str) {
+    if let Some(last) = errors.lines().map(str::trim).rfind(|line| !line.is_empty()) {
+        let id = name_text(&session.scenario.expectations[index].id);
+        session.warn(format!(
+            "the command of `{id}` has succeeded, but its standard error ends with: {}",
+            name_text(last)
+        ));
     }
 }
 

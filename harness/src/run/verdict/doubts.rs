@@ -1,11 +1,16 @@
 //! Expectations that hold, but may have tested nothing. A correct file can have each of these, so they are only warnings.
 
-use regatta_node::history::{Event, EventKind, STATE_ENTERED};
-use regatta_scenario::Scenario;
+use std::collections::BTreeSet;
+
+use regatta_node::history::{Event, EventKind, NO_PANIC, STATE_ENTERED};
+use regatta_os::system::Escape;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Expectation, Rule};
+use regatta_scenario::{Scenario, swarm};
 
+use super::RunReport;
+use super::grounds::listed;
 use crate::run::session::Session;
 
 /// The fields of `received` that stay 0 unless a message arrives.
@@ -16,7 +21,39 @@ pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verd
     let other = || {
         without_time(session, expectation).or_else(|| without_subject(session, expectation.rule.condition()?))
     };
-    verdict.vacuity(expectation).or_else(|| other().map(str::to_owned))
+    verdict
+        .vacuity(expectation)
+        .or_else(|| other().map(str::to_owned))
+        .or_else(|| without_state(session, &expectation.rule))
+        .or_else(|| hidden_programs(&session.scenario, expectation))
+}
+
+impl RunReport {
+    /// Warns if `no-panic` has held in a simulation that could not watch all threads.
+    pub(crate) fn warn_of_real_threads(&mut self) {
+        if self.findings.is_empty()
+            && self.scenario.expectations.iter().any(forbids_panics)
+            && let Some(cause) = self.escapes.iter().find(|it| it.ends_with(&Escape::Thread.describe()))
+        {
+            self.warnings
+                .push(format!("{cause}, whose panics `{NO_PANIC}` does not see; set `threads = true`"));
+        }
+    }
+}
+
+fn forbids_panics(expectation: &Expectation) -> bool {
+    matches!(&expectation.rule, Rule::History(name) if name == NO_PANIC)
+}
+
+/// A `no-panic` that the user has written for a file with programs.
+fn hidden_programs(scenario: &Scenario, expectation: &Expectation) -> Option<String> {
+    if !forbids_panics(expectation) || expectation.id == swarm::NO_PANIC {
+        return None;
+    }
+    let programs = listed(scenario.processes.iter().filter(|it| it.program.is_some()).map(|it| &it.label))?;
+    Some(format!(
+        "`{NO_PANIC}` cannot see into programs; let {programs} exit at a panic, which fails any run"
+    ))
 }
 
 /// A rule about a stretch of time that has none.
@@ -34,15 +71,46 @@ fn without_time(session: &Session, expectation: &Expectation) -> Option<&'static
 /// A condition on something that the run has never had.
 fn without_subject(session: &Session, condition: &Condition) -> Option<&'static str> {
     let reads = |field: &str| condition.words().any(|word| word == field);
-    if reads("received")
+    (reads("received")
         && FLAWS_OF_MESSAGES.into_iter().any(reads)
-        && session.shared.tallies.total().values().all(|counts| *counts == Default::default())
-    {
-        return Some("no process has received a message");
-    }
+        && session.shared.tallies.total().values().all(|counts| *counts == Default::default()))
+    .then_some("no process has received a message")
+}
 
+/// A condition on a state that no node has entered.
+fn without_state(session: &Session, rule: &Rule) -> Option<String> {
+    let condition = rule.condition().filter(|it| it.words().any(|word| word == "states"))?;
     let is_state =
         |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == STATE_ENTERED);
-    (reads("states") && session.shared.recorder.select(&is_state).is_empty())
-        .then_some("no node has reported a state")
+    let entered =
+        session.shared.recorder.select(&is_state).into_iter().filter_map(|event| match event.kind {
+            EventKind::Recorded { value, .. } => value.as_str().map(str::to_owned),
+            _ => None,
+        });
+    let entered: BTreeSet<String> = entered.collect();
+    let seen = listed(entered.iter()).map_or_else(
+        || "no node has reported a state".to_owned(),
+        |all| format!("the states seen are {all}"),
+    );
+    if condition.states().next().is_none() {
+        return entered.is_empty().then_some(seen);
+    }
+
+    // A rule that forbids a state outright holds only without it. One that counts or combines states needs them to occur.
+    let combines = if matches!(rule, Rule::Never(_)) {
+        condition.source().contains("&&") || condition.words().any(|word| word == "all")
+    } else {
+        condition.states().count() > 1 || condition.source().contains("||")
+    };
+    let is_outright = !combines && condition.words().all(|word| word != "size");
+    let is_missing = |state: &&str| !(entered.contains(*state) || is_outright && exists(session, state));
+    let missing: BTreeSet<String> = condition.states().filter(is_missing).map(str::to_owned).collect();
+    Some(format!("no node has entered {}; {seen}", listed(missing.iter())?))
+}
+
+/// Whether a program declares this state, or a service has reported it as false.
+fn exists(session: &Session, state: &str) -> bool {
+    let programs = session.scenario.processes.iter().filter_map(|it| it.program.as_ref());
+    programs.flat_map(|it| &it.states).any(|(name, _)| name == state)
+        || session.shared.denied_states.lock().contains(state)
 }

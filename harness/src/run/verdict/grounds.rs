@@ -134,10 +134,13 @@ pub(super) fn outcome(
 }
 
 fn allows(scenario: &Scenario, tolerance: Tolerance) -> bool {
-    // `explore` writes these two into a file with added faults, which may leave any check without evidence.
-    let has_added_faults =
-        scenario.tolerates(Tolerance::FailedSteps) && scenario.tolerates(Tolerance::IdleFaults);
-    scenario.tolerates(tolerance) || tolerance == Tolerance::MissingEvidence && has_added_faults
+    // Added faults may leave any check without evidence.
+    scenario.tolerates(tolerance) || tolerance == Tolerance::MissingEvidence && has_added_faults(scenario)
+}
+
+/// `explore` writes these two tolerances into a file to which it adds faults.
+pub(super) fn has_added_faults(scenario: &Scenario) -> bool {
+    scenario.tolerates(Tolerance::FailedSteps) && scenario.tolerates(Tolerance::IdleFaults)
 }
 
 /// Some names for a message; `None` if there is none.

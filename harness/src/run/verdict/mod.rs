@@ -13,6 +13,7 @@ mod judge;
 pub(super) mod linear;
 mod rates;
 mod reach;
+mod recovery;
 mod report;
 mod skipped;
 mod strikes;
@@ -27,6 +28,7 @@ pub(crate) use further::judge_further;
 pub(crate) use judge::{
     EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
 };
+pub(crate) use recovery::HALF_RECOVERED;
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
 pub(crate) use skipped::{Skip, finding_about};

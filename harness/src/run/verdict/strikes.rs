@@ -1,16 +1,19 @@
 //! What each fault has reached: packets, nodes, and the operations of clients.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use regatta_node::history::{ClientLog, End, Shows};
+use regatta_scenario::Scenario;
 use regatta_scenario::document::evidence::FaultEvidence;
 use regatta_scenario::document::{Finding, Outcome, Stretch};
-use regatta_scenario::model::{Action, FaultKind, NodeFault};
+use regatta_scenario::model::{self, Action, FaultKind, NodeFault};
 use regatta_text::{name_text, plural};
 
+use super::RunReport;
 use super::clients::Clients;
-use super::grounds::{Gap, listed};
+use super::grounds::{Gap, has_added_faults, listed};
 use super::timeline::{is_shown, timeline};
 use crate::run::session::{FaultOrigin, Session, finding};
 use crate::world::runs_programs;
@@ -28,6 +31,9 @@ pub(super) struct Strikes<'a> {
     all: Vec<Strike>,
 }
 
+/// The origin of some strikes, their name, and the start of one that is judged alone.
+type Group<'a> = (FaultOrigin, &'a str, Option<Duration>);
+
 struct Strike {
     origin: FaultOrigin,
     name: String,
@@ -35,6 +41,10 @@ struct Strike {
     ended: Option<Duration>,
     packets: u64,
     nodes: Vec<String>,
+    /// The nodes that it has struck, and on which nothing runs. They are not among `nodes`.
+    empty_nodes: Vec<String>,
+    /// Whether its nodes lose what they have in memory.
+    is_crash: bool,
     effect: Effect,
 }
 
@@ -63,6 +73,10 @@ impl<'a> Strikes<'a> {
     pub(super) fn new(session: &'a Session, clients: &'a Clients<'a>) -> Self {
         let mut all = faults(session);
         all.extend(kills(session));
+        for strike in &mut all {
+            strike.empty_nodes =
+                strike.nodes.extract_if(.., |node| is_empty(&session.scenario, node)).collect();
+        }
         all.sort_by_key(|strike| strike.begun);
         Self { session, clients, times: clients.logs.iter().map(Times::of).collect(), all }
     }
@@ -90,40 +104,87 @@ impl<'a> Strikes<'a> {
         self.clients.answers().filter(|it| Duration::from_nanos(it.ended_ns) > first.begun).count() as u64
     }
 
+    /// From the start of the first fault to the end of the last; `None` without a fault, or if one has not ended.
+    pub(super) fn span(&self) -> Option<Range<Duration>> {
+        let end = self.all.iter().try_fold(Duration::ZERO, |end, it| Some(end.max(it.ended?)))?;
+        Some(self.all.first()?.begun..end)
+    }
+
+    /// The strikes that are judged together: by origin, by name, and by their start if the user has listed them.
+    fn groups(&self) -> BTreeMap<Group<'_>, Vec<&Strike>> {
+        let mut groups: BTreeMap<Group<'_>, Vec<&Strike>> = BTreeMap::new();
+        // A random nemesis may miss now and then, so the strikes of each of its faults count together.
+        for (index, nemesis) in self.session.scenario.nemeses.iter().enumerate() {
+            let origin = FaultOrigin::Nemesis(index);
+            if self.listed_by_user(origin).is_none() {
+                let names = nemesis.faults().map(|fault| fault.id.as_deref().unwrap_or(fault.name));
+                groups.extend(names.map(|name| ((origin, name, None), Vec::new())));
+            }
+        }
+        for strike in &self.all {
+            let begun = self.listed_by_user(strike.origin).map(|_| strike.begun);
+            groups.entry((strike.origin, &strike.name, begun)).or_default().push(strike);
+        }
+        groups
+    }
+
+    /// The length of a nemesis's `strikes`, unless `explore` may have drawn them.
+    fn listed_by_user(&self, origin: FaultOrigin) -> Option<usize> {
+        let scenario = &self.session.scenario;
+        let FaultOrigin::Nemesis(index) = origin else { return None };
+        let model::Strikes::Listed(strikes) = &scenario.nemeses[index].strikes else { return None };
+        (!has_added_faults(scenario)).then_some(strikes.len())
+    }
+
+    /// Says so if some of the `strikes` of a nemesis have not begun.
+    fn unstruck(&self, origin: FaultOrigin) -> Option<String> {
+        let all = self.listed_by_user(origin)?;
+        let begun = self.all.iter().filter(|it| it.origin == origin).count();
+        (begun < all).then(|| {
+            format!("only {begun} of the {all} `strikes` of the nemesis began; the others found no node, or were due after its end")
+        })
+    }
+
+    /// Says so if the crashes were over before `checker` had anything to lose.
+    fn nothing_to_lose(&self, checker: &str) -> Option<String> {
+        let last = self.all.iter().rfind(|it| it.is_crash && it.has_reached())?;
+        let writes = self
+            .clients
+            .operations(checker)
+            .filter(|it| it.end == End::Answered && it.shows == Shows::Nothing);
+        let first = Duration::from_nanos(writes.map(|it| it.ended_ns).min()?);
+        (first > last.begun && self.clients.most_shown(checker) > Shows::Nothing).then(|| {
+            format!("no write of `{checker}` was confirmed before a crash or restart, so none could be lost; strike later")
+        })
+    }
+
     /// The faults that have reached nothing, or that nothing has tested.
     pub(super) fn gaps(&self) -> Vec<Gap> {
         let Session { scenario, shared, world, .. } = self.session;
-        // A nemesis may miss now and then, so the strikes of each of its faults count together.
-        let mut faults: BTreeMap<(FaultOrigin, &str), Vec<&Strike>> = BTreeMap::new();
-        for (index, nemesis) in scenario.nemeses.iter().enumerate() {
-            let names = nemesis.faults().map(|fault| fault.id.as_deref().unwrap_or(fault.name));
-            faults.extend(names.map(|name| ((FaultOrigin::Nemesis(index), name), Vec::new())));
-        }
-        for strike in &self.all {
-            faults
-                .entry((strike.origin, &strike.name))
-                .or_default()
-                .extend(strike.has_reached().then_some(strike));
-        }
-
-        let effective: BTreeSet<_> =
-            self.all.iter().filter(|it| it.has_reached()).map(|it| it.origin).collect();
+        // A file may strike an empty node to watch it in a condition, so that leaves the run valid.
+        let effective = self.all.iter().filter(|it| it.has_reached() || !it.empty_nodes.is_empty());
+        let effective: BTreeSet<_> = effective.map(|it| it.origin).collect();
         let loads = timeline(scenario, &shared.recorder.select(&is_shown)).loads;
         let last_reads = self.last_reads();
         let mut gaps = Vec::new();
-        for ((origin, name), hits) in faults {
+        for ((origin, name, begun), strikes) in self.groups() {
+            let hits: Vec<&Strike> = strikes.iter().copied().filter(|it| it.has_reached()).collect();
+            let empty: BTreeSet<&String> = strikes.iter().flat_map(|it| &it.empty_nodes).collect();
+            let at = begun.map(|at| format!(" at {:.3} s", at.as_secs_f64())).unwrap_or_default();
             let fault = format!("the fault `{}`", name_text(name));
             let (line, placed) = match origin {
                 FaultOrigin::Step(step) => {
                     (Some(scenario.steps[step].line), format!("{fault} of step {}", step + 1))
                 }
-                FaultOrigin::Nemesis(_) => (None, format!("{fault} of the nemesis")),
+                FaultOrigin::Nemesis(_) => (None, format!("{fault} of the nemesis{at}")),
                 FaultOrigin::Manual => continue,
             };
             if let Some(first) = hits.first() {
                 let blind = last_reads.iter().filter(|(_, last)| *last <= first.begun);
                 let blind = blind.map(|(what, _)| format!("no {what} was answered once {placed} had begun"));
                 gaps.extend(self.unmet(&hits, &placed, &loads).into_iter().chain(blind).map(Gap::Warning));
+            } else if let Some(empty) = listed(empty.into_iter()) {
+                gaps.push(Gap::Warning(format!("{placed} did nothing: no process or load runs on {empty}")));
             } else if line.is_some() {
                 gaps.push(idle(&fault, line));
             } else if effective.contains(&origin) {
@@ -131,6 +192,10 @@ impl<'a> Strikes<'a> {
             }
         }
 
+        gaps.extend(effective.iter().filter_map(|it| self.unstruck(*it)).map(Gap::Warning));
+        gaps.extend(
+            self.clients.checkers().into_iter().filter_map(|it| self.nothing_to_lose(it)).map(Gap::Warning),
+        );
         let nemeses = (0..scenario.nemeses.len()).map(FaultOrigin::Nemesis);
         gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
         gaps.extend(self.session.faults.misses().into_iter().map(|(name, (count, why))| {
@@ -141,7 +206,11 @@ impl<'a> Strikes<'a> {
             ))
         }));
         // Other OS processes do not report their fault points.
-        if scenario.fault_points > 0.0 && !runs_programs(*world) && shared.instruments.fired().is_empty() {
+        if scenario.fault_points > 0.0 && runs_programs(*world) {
+            self.session.note(format!(
+                "the world `{world}` does not count fault points, so none may have fired; `sim` counts them"
+            ));
+        } else if scenario.fault_points > 0.0 && shared.instruments.fired().is_empty() {
             gaps.push(Gap::Warning("`fault_points` did nothing: no fault point has fired".to_owned()));
         }
         gaps
@@ -163,7 +232,9 @@ impl<'a> Strikes<'a> {
         let idle = self.times.iter().filter(|of| {
             !of.ends.is_empty()
                 && hits.iter().any(|strike| strike.spares(&of.log.node))
-                && hits.iter().all(|strike| of.during(strike) == 0)
+                && hits
+                    .iter()
+                    .all(|strike| of.during(strike) == 0 && !(strike.is_crash && of.surround(strike)))
         });
         listed(idle.map(|of| &of.log.label)).map(|idle| format!("{idle} had no operation during {fault}"))
     }
@@ -202,6 +273,11 @@ impl<'a> Times<'a> {
         (self.ends.len() - before) as u64 - self.after(strike)
     }
 
+    /// Whether there are operations on both sides. They test a crash, however short it is.
+    fn surround(&self, strike: &Strike) -> bool {
+        self.ends.first().is_some_and(|first| *first < strike.begun) && self.after(strike) > 0
+    }
+
     fn after(&self, strike: &Strike) -> u64 {
         let ended = strike.ended.unwrap_or(Duration::MAX);
         let begun = self.log.operations.partition_point(|it| Duration::from_nanos(it.begun_ns) <= ended);
@@ -209,8 +285,32 @@ impl<'a> Times<'a> {
     }
 }
 
+impl RunReport {
+    /// How many faults of each name have begun, without those that are known to have reached nothing.
+    pub(crate) fn effective_faults(&self) -> BTreeMap<&str, u64> {
+        let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+        for fault in &self.timeline.faults {
+            *counts.entry(&fault.name).or_default() += 1;
+        }
+        let all = self.evidence.iter().flat_map(|evidence| &evidence.faults);
+        for fault in all.filter(|it| it.packets == 0 && it.nodes.is_empty()) {
+            counts.entry(&fault.name).and_modify(|count| *count = count.saturating_sub(1));
+        }
+        counts.retain(|_, count| *count > 0);
+        counts
+    }
+}
+
+/// Whether a node is outside the cluster, and has neither a process nor a load.
+fn is_empty(scenario: &Scenario, node: &str) -> bool {
+    scenario.node(node).is_some_and(|it| !it.cluster)
+        && scenario.processes.iter().all(|it| it.on != node)
+        && scenario.loads.iter().all(|it| it.from != node && it.also_from.iter().all(|from| from != node))
+        && !scenario.steps.iter().any(|step| matches!(&step.action, Action::Spawn(it) if it.on == node))
+}
+
 fn idle(what: &str, line: Option<usize>) -> Gap {
-    let message = format!("{what} did nothing: no datagram or node met it");
+    let message = format!("{what} did nothing: no packet or node met it");
     Gap::IdleFault(Finding { line, ..finding(Outcome::Invalid, "fault", message) })
 }
 
@@ -227,6 +327,11 @@ fn faults(session: &Session) -> Vec<Strike> {
             ended: record.ended,
             packets: counts.get(&key).map_or(0, |counts| counts.hits),
             nodes: if has_hit_nodes { record.nodes } else { Vec::new() },
+            empty_nodes: Vec::new(),
+            is_crash: matches!(
+                of_nodes,
+                Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory)
+            ),
             effect: match of_nodes {
                 Some(NodeFault::Rebind) => Effect::Instant,
                 Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory | NodeFault::Pause) => {
@@ -251,6 +356,8 @@ fn kills(session: &Session) -> Vec<Strike> {
         ended: Some(*begun),
         packets: 0,
         nodes: results.steps[index].killed.clone(),
+        empty_nodes: Vec::new(),
+        is_crash: true,
         effect: Effect::Instant,
     });
     strikes.filter(Strike::has_reached).collect()

@@ -47,18 +47,18 @@ impl Agent {
         let Some(Action::Run(run)) = self.context.scenario.steps.get(step).map(|step| &step.action) else {
             return Err(NodeError::new("the step has no command"));
         };
-        let output = run_command(run, CommandOf::Step(step), within, &self.setup).await;
+        let output = run_command(run, CommandOf::Step(step), within, &self.setup).await.map(|it| it.text);
         output.map_err(|why| NodeError::new(format!("on `{}`, {why}", self.setup.node)))
     }
 
     /// Runs the command of an expectation.
-    pub(super) async fn run_expected(&self, index: usize, within: Duration) -> Result<(), NoAnswer> {
+    pub(super) async fn run_expected(&self, index: usize, within: Duration) -> Result<String, NoAnswer> {
         let Some(Rule::Command { run, .. }) =
             self.context.scenario.expectations.get(index).map(|it| &it.rule)
         else {
             return Err(NoAnswer::Broken("the expectation has no command".to_owned()));
         };
-        run_command(run, CommandOf::Expectation(index), within, &self.setup).await.map(drop)
+        run_command(run, CommandOf::Expectation(index), within, &self.setup).await.map(|it| it.errors)
     }
 
     /// Starts a process from a factory.

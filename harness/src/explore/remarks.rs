@@ -1,0 +1,99 @@
+//! Which notes and warnings of passing runs say something about the whole search.
+//!
+//! Random faults often leave something untested in one run. That matters only if no comparable run has tested it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use regatta_node::history::masked;
+use regatta_text::plural;
+
+use super::tally::kind_of;
+use crate::run::{HALF_RECOVERED, RunReport};
+
+/// The most remarks that are told apart.
+const REMARKS_MAX: usize = 10_000;
+/// Fewer runs with faults may share a remark by chance.
+const RUNS_MIN: u64 = 2;
+
+/// Runs that are comparable.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    All,
+    AddedFaults,
+    /// A fault of this kind has begun.
+    Fault(String),
+}
+
+/// The notes, or the warnings, of the passing runs of one source.
+#[derive(Default)]
+pub(super) struct Remarks {
+    runs: BTreeMap<Class, u64>,
+    /// By their text without numbers.
+    all: BTreeMap<String, Remark>,
+    left_out: u64,
+}
+
+struct Remark {
+    /// As the run with the lowest seed has it.
+    text: String,
+    seed: u64,
+    /// Whether another run has other numbers.
+    varies: bool,
+    runs: BTreeMap<Class, u64>,
+}
+
+impl Remarks {
+    pub(super) fn add<'a>(
+        &mut self,
+        texts: impl Iterator<Item = &'a String>,
+        report: &RunReport,
+        seed: u64,
+        has_added_faults: bool,
+    ) {
+        let kinds = report.timeline.faults.iter().map(|it| kind_of(&it.name, &report.scenario));
+        let mut classes: BTreeSet<Class> = kinds.map(|kind| Class::Fault(kind.to_owned())).collect();
+        classes.insert(Class::All);
+        classes.extend(has_added_faults.then_some(Class::AddedFaults));
+        let count = |runs: &mut BTreeMap<Class, u64>| {
+            for class in &classes {
+                *runs.entry(class.clone()).or_default() += 1;
+            }
+        };
+        count(&mut self.runs);
+
+        // Remarks of one run that differ only in numbers, as those about `n1` and `n2` do, stay apart.
+        let mut repeats: BTreeMap<String, u64> = BTreeMap::new();
+        for text in texts {
+            let shape = masked(text);
+            let repeat = repeats.entry(shape.clone()).and_modify(|it| *it += 1).or_default();
+            let key = format!("{shape} {repeat}");
+            if self.all.len() == REMARKS_MAX && !self.all.contains_key(&key) {
+                self.left_out += 1;
+                continue;
+            }
+            let new = || Remark { text: text.clone(), seed, varies: false, runs: BTreeMap::new() };
+            let remark = self.all.entry(key).or_insert_with(new);
+            remark.varies |= remark.text != *text;
+            if seed < remark.seed {
+                remark.seed = seed;
+                remark.text.clone_from(text);
+            }
+            count(&mut remark.runs);
+        }
+    }
+
+    /// Those that all runs of some class have had, and each sign of a bug.
+    pub(super) fn shown(&self) -> Vec<String> {
+        let shown = self.all.values().filter_map(|Remark { text, seed, varies, runs }| {
+            let (count, all) = (runs[&Class::All], self.runs[&Class::All]);
+            if count == all && !varies {
+                return Some(text.clone());
+            }
+            let is_common = runs.iter().any(|(class, runs)| *runs >= RUNS_MIN && *runs == self.runs[class]);
+            (is_common || text.starts_with(HALF_RECOVERED))
+                .then(|| format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run")))
+        });
+        let more = (self.left_out > 0).then(|| format!("{} more were too many to compare", self.left_out));
+        shown.chain(more).collect()
+    }
+}

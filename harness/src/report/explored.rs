@@ -52,7 +52,13 @@ impl Progress {
             Self::clear(out);
             let message = finding.message.lines().next().unwrap_or_default();
             let run = format!("{}, seed {}, after {}", sources[0], seeds[0], time(*found_after_ms));
-            entry(out, "found", style(finding.outcome), &format!("{}: {message} ({run})", finding.what));
+            // On one line with its message, the name of that check would read as a contradiction.
+            let check = if finding.what == crate::run::EXITED {
+                String::new()
+            } else {
+                format!("{}: ", finding.what)
+            };
+            entry(out, "found", style(finding.outcome), &format!("{check}{message} ({run})"));
         }
         self.announced = exploration.findings.len();
 

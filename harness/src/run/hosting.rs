@@ -46,16 +46,37 @@ pub(super) fn judge(context: &RunContext, report: &mut RunReport) {
 
 /// The node, if the event is a failure at the first start that meets the `static`s of another start.
 fn failed_after_reuse<'a>(event: &'a Event, hosting: &Hosting) -> Option<&'a str> {
-    let node = match &event.kind {
-        EventKind::Recorded { node, kind, .. } if kind == SERVICE_FAILED => node,
-        EventKind::Exited { node, .. } if panics::message(event).is_some() => node,
-        EventKind::TaskPanicked { node, .. } => node.as_ref()?,
+    let (node, text) = match &event.kind {
+        EventKind::Recorded { node, kind, value, .. } if kind == SERVICE_FAILED => (node, value.as_str()?),
+        EventKind::Exited { node, .. } => (node, panics::message(event)?),
+        EventKind::TaskPanicked { node, message, .. } => (node.as_ref()?, message.as_str()),
         _ => return None,
     };
     let since_ns = event.at_ns.checked_sub(*hosting.first_reuse_ns.get(node)?)?;
-    (since_ns <= START_NS_MAX).then_some(node)
+    (since_ns <= START_NS_MAX && !is_about_data(text)).then_some(node)
 }
 
+/// Whether a failure is plainly one of recovery. The failure of a `static` can have any text, such as `Err(())`.
+fn is_about_data(text: &str) -> bool {
+    let text = text.to_lowercase();
+    !text.contains("already") && DAMAGE.iter().any(|word| text.contains(word))
+}
+
+/// How errors say that stored data is damaged or gone.
+const DAMAGE: [&str; 12] = [
+    "checksum",
+    "corrupt",
+    "decode",
+    "header",
+    "invaliddata",
+    "lost",
+    "missing",
+    "no such file",
+    "parse",
+    "torn",
+    "truncated",
+    "unexpectedeof",
+];
 const OUTLIVED: &str = "always on: `main` outlives its server";
 const LOST_HOOK: &str = "a service has called `panic::take_hook`: unless its own hook always calls the hook that it has taken, \
                          the harness may have missed a panic of a task or a thread";

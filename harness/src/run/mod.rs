@@ -30,6 +30,7 @@ pub(crate) use play::{STANDSTILL, STANDSTILL_MIN, break_at};
 pub use session::{Breakpoint, Moment, RunOptions};
 pub(crate) use session::{FaultOrigin, FaultRecord, StepOutcome};
 pub use single::run;
+pub(crate) use verdict::EXITED;
 pub use verdict::RunReport;
 pub(crate) use verdict::{Artifacts, COMMAND, HALF_RECOVERED, Skip, Undone, finding_about};
 

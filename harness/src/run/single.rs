@@ -22,7 +22,7 @@ use super::observe::snapshot;
 use super::play::ScenarioRunner;
 use super::session::{RunOptions, Session};
 use super::verdict::timeline::{self, timeline};
-use super::verdict::{Artifacts, RunReport};
+use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
 use super::{apart, hosting, limits};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
@@ -290,6 +290,9 @@ fn rescue(mut report: RunReport, session: &Session, sim: &Sim, backend: &dyn Bac
     let context = session.cluster.context();
     // The time that this takes is no standstill.
     context.pulse.rest_for_good();
+
+    let node = sim.threads().and_then(|threads| threads.running()).map(|(node, _)| node.to_string());
+    report.findings = judge_ended(session, node, apart::ends_during_panic());
 
     let tokio = tokio::runtime::Builder::new_current_thread().enable_time().build();
     report.artifacts = tokio.ok().map(|tokio| Box::new(tokio.block_on(Artifacts::recorded(session))));

@@ -221,3 +221,20 @@ fn explore_and_shrink_judge_an_expected_command() {
     let small = std::fs::read_to_string(folder.path().join("small.toml")).expect(&shrunk.text);
     assert!(small.contains("crash") && small.contains(">>books") && !small.contains("needless"), "{small}");
 }
+
+#[test]
+fn different_failures_of_one_expected_command_are_different_findings() {
+    let folder = Folder::new();
+    let complaints =
+        ["order 7 is lost", "order 12 is lost", "order 7 is charged twice", "[db] gap", "[db] loop"];
+    for (index, complaint) in complaints.iter().enumerate() {
+        let program = one_program("command = ['sleep', '99']");
+        let audit = audit(&format!("echo checking; echo \"{complaint}\"; false"));
+        folder.write(&format!("{index}.toml"), format!("calm = '100ms'\n{program}{audit}"));
+    }
+    let ended = folder.regatta("explore . --seeds 0..1 --no-shrink".split(' '));
+    assert_eq!(ended.code, Some(1), "{}", ended.text);
+    for words in ["\n4 findings", "`audit`: order is lost\"", "`audit`: order is charged twice\""] {
+        assert!(ended.text.contains(words), "{words}: {}", ended.text);
+    }
+}

@@ -53,7 +53,10 @@ pub struct Logs {
 }
 
 #[derive(Default)]
-struct Kept(Mutex<LiteMap<Arc<str>, Vec<u8>>>);
+struct Kept {
+    logs: Mutex<LiteMap<Arc<str>, Vec<u8>>>,
+    last_node: Mutex<Option<Arc<str>>>,
+}
 
 impl Logs {
     /// Empty logs, with the recorder's times.
@@ -80,8 +83,13 @@ impl Logs {
 
     /// Each node's log, by name.
     pub fn texts(&self) -> BTreeMap<String, String> {
-        let kept = self.kept.0.lock();
+        let kept = self.kept.logs.lock();
         kept.iter().map(|(node, log)| (node.to_string(), String::from_utf8_lossy(log).into_owned())).collect()
+    }
+
+    /// The node that has logged the latest line.
+    pub fn last_node(&self) -> Option<String> {
+        self.kept.last_node.lock().as_deref().map(str::to_owned)
     }
 
     /// Collects what this thread logs while `run` runs.
@@ -177,7 +185,8 @@ impl io::Write for &Kept {
     /// Adds a line to the log of the thread's node.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let node = current_node().unwrap_or_else(|| Arc::from("harness"));
-        let mut kept = self.0.lock();
+        *self.last_node.lock() = Some(node.clone());
+        let mut kept = self.logs.lock();
         let log = kept.entry(node).or_default();
         if log.len() + line.len() > LOG_BYTES_MAX {
             let half = log.len() / 2;

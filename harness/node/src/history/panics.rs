@@ -22,7 +22,12 @@ pub fn violation(event: &Event, place: Option<&str>) -> Option<Violation> {
 
 /// The place and the first line of the message, if these texts are those of a [`violation`].
 pub fn parse<'a>(rule: &str, details: &'a str) -> Option<(Option<&'a str>, &'a str)> {
-    let line = details.lines().next().filter(|_| rule.contains(" panics with \""))?;
+    parse_description(details).filter(|_| rule.contains(" panics with \""))
+}
+
+/// The same for a text of [`describe`].
+pub fn parse_description(text: &str) -> Option<(Option<&str>, &str)> {
+    let line = text.lines().next()?;
     let (who, rest) = line.split_once(" panicked at ")?;
     let place = who.strip_suffix(',').and_then(|who| who.rsplit_once(", in ")).map(|(_, place)| place);
     Some((place.filter(|place| !place.is_empty()), rest.split_once(": ")?.1))

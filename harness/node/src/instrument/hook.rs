@@ -80,6 +80,9 @@ impl Wrapper {
         let was_noticed = IS_NOTICED.replace(true);
         if was_noticed || panics::notice(info) {
             if self.is_of_service {
+                if !was_noticed {
+                    panics::log_before_hook(info);
+                }
                 (self.inner)(info);
             } else if panics::is_printed() {
                 // Whether this prints a backtrace depends on the host, so it is no part of the run.

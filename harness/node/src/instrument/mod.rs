@@ -19,5 +19,5 @@ pub use hosting::Hosting;
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};
 pub(crate) use panics::{adopt_process, end_on_node, take_place};
-pub use panics::{are_panics_quiet, quieten_panics};
+pub use panics::{are_panics_quiet, last_panic, quieten_panics};
 pub(crate) use sockets::for_the_harness;

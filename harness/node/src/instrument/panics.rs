@@ -3,13 +3,16 @@
 //! The same goes for a node's threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
 
 use std::cell::RefCell;
+use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
+use regatta_os::allocation::uncounted;
 use regatta_os::system;
 
-use crate::history::{EventKind, Recorder, current_node};
+use crate::history::{Event, EventKind, Recorder, current_node};
 
 /// The bytes of a message that are kept.
 const MESSAGE_BYTES_MAX: usize = 1_000;
@@ -18,6 +21,8 @@ const MESSAGE_BYTES_MAX: usize = 1_000;
 static IS_QUIET: AtomicBool = AtomicBool::new(false);
 /// Set if this OS process is one node, with the node's name.
 static ONLY_NODE: OnceLock<(Arc<Recorder>, Arc<str>)> = OnceLock::new();
+/// The latest panic of a node on any thread.
+static LATEST: Mutex<Option<Event>> = Mutex::new(None);
 
 thread_local! {
     static RECORDER: RefCell<Option<Arc<Recorder>>> = const { RefCell::new(None) };
@@ -76,6 +81,18 @@ pub(super) fn is_printed() -> bool {
     recorder().is_none() || !are_panics_quiet()
 }
 
+/// Logs a panic if this OS process is one node. The hook of its service may exit before the node can report the event.
+pub(super) fn log_before_hook(info: &PanicHookInfo<'_>) {
+    if ONLY_NODE.get().is_some() {
+        let _unseen = writeln!(io::stderr(), "a thread {info}");
+    }
+}
+
+/// The latest panic of a node in this OS process. The history lacks that of a process until it has unwound.
+pub fn last_panic() -> Option<Event> {
+    LATEST.lock().clone()
+}
+
 /// Keeps thousands of runs from printing the same panic. The findings have the messages.
 pub fn quieten_panics() {
     IS_QUIET.store(true, Relaxed);
@@ -110,6 +127,14 @@ fn recorder() -> Option<Arc<Recorder>> {
 fn record(recorder: &Recorder, info: &PanicHookInfo<'_>) {
     let panic = Panic::of(info);
     let _thread_ends = LAST.try_with(|last| last.replace(Some(panic.clone())));
+    uncounted(|| {
+        let Panic { place, message } = panic.clone();
+        let node = current_node().map(|node| node.to_string());
+        let event =
+            Event { at_ns: recorder.now_ns(), kind: EventKind::TaskPanicked { node, place, message } };
+        // Other runs of this program may hold the lock, and waiting for them is no part of this run.
+        system::real(|| *LATEST.lock() = Some(event));
+    });
 
     if regatta::actor::current().is_none()
         && (tokio::task::try_id().is_some() || system::threads::is_member())

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Barrier, Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -26,6 +27,7 @@ type Rescue = Box<dyn FnOnce() -> RunReport + Send>;
 static RESCUE: Mutex<Option<Rescue>> = Mutex::new(None);
 /// The socket that wakes that thread, with the id of its process. The child of a `fork` inherits the handlers.
 static ALARM: OnceLock<(UnixStream, u32)> = OnceLock::new();
+static IS_PANICKING: AtomicBool = AtomicBool::new(false);
 
 /// Keeps a run ready to be rescued, until it is dropped.
 #[must_use]
@@ -43,6 +45,11 @@ impl Drop for RescueGuard {
     fn drop(&mut self) {
         RESCUE.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
+}
+
+/// Whether the thread that ends the process is in a panic hook, or unwinds.
+pub(in crate::run) fn ends_during_panic() -> bool {
+    IS_PANICKING.load(SeqCst)
 }
 
 /// Starts the thread that gives the rescued report to `send`.
@@ -78,6 +85,7 @@ pub(super) fn watch(send: impl FnOnce(RunReport) + Send + 'static) -> io::Result
 extern "C" fn at_end() {
     // The code of a crashed node gets errors from its files. A service that then aborts or exits has done nothing wrong.
     let is_excused = has_failed_call();
+    IS_PANICKING.store(thread::panicking(), SeqCst);
     if let Some((alarm, _)) = ALARM.get().filter(|(_, process)| *process == std::process::id()) {
         let _closed = shutdown(alarm, Shutdown::Write);
         wait_for_end_of(alarm);

@@ -16,7 +16,7 @@ mod messages;
 mod parent;
 
 pub(super) use child::{prepare_thread, simulate_if_asked};
-pub(super) use ending::if_program_ends;
+pub(super) use ending::{ends_during_panic, if_program_ends};
 pub(super) use parent::{is_possible, simulate};
 
 /// The exit code of a child whose service has ended it after an error that stood for a crash. No common program uses it.

@@ -16,7 +16,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use super::messages::{Order, Reply};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
 use crate::run::session::RunOptions;
-use crate::run::verdict::{EXITED, RunReport};
+use crate::run::verdict::{EXITED, RunReport, SIMULATION_ENDED};
 
 /// Keeps the simulations in the process of the command, for a profiler, or a debugger that cannot attach.
 const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
@@ -78,13 +78,18 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
 
 /// Fails a run whose process has ended before the verdict.
 fn report_end(status: ExitStatus, report: &mut RunReport) {
-    let output = if are_panics_quiet() {
-        "run it again to see what it has printed"
+    if let Some(end) = report.findings.iter_mut().find(|found| found.message == SIMULATION_ENDED) {
+        let advice =
+            if end.values.is_none() { "; let it print why, so that its bugs can be told apart" } else { "" };
+        end.message = format!("{SIMULATION_ENDED} with {status}{advice}");
     } else {
-        "what it has printed is above"
-    };
-    let message = format!("the program of the simulation has ended with {status}; {output}");
-    report.add(Outcome::Fail, EXITED, message);
+        let output = if are_panics_quiet() {
+            "run it again to see what it has printed"
+        } else {
+            "if it has printed anything, that is above"
+        };
+        report.add(Outcome::Fail, EXITED, format!("{SIMULATION_ENDED} with {status}; {output}"));
+    }
     // Only a run with artifacts gets the folder that `replay` needs.
     report.artifacts.get_or_insert_default();
 

@@ -14,6 +14,7 @@ use regatta_scenario::model::Rule;
 use regatta_text::name_text;
 
 use super::symptom::{Signature, Symptom, seconds_of};
+use super::wording::last_words;
 use crate::run::verdict::{KnownBugs, RunReport};
 
 /// How std and tokio say, by `Debug` or `Display`, that the other side of a lock, a join or a channel is gone.
@@ -81,15 +82,19 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     report.findings = [new, rest].concat();
 }
 
-/// All standstills have one signature, so one of them would hide the others.
+/// All standstills have one signature, and so have all silent exits with one status. One of them would hide the others.
 fn can_be_known(finding: &Finding) -> bool {
-    finding.outcome == Outcome::Fail && !matches!(Symptom::of(finding), Symptom::Standstill)
+    finding.outcome == Outcome::Fail
+        && match Symptom::of(finding) {
+            Symptom::Standstill => false,
+            Symptom::Exit { status, output } => !last_words(&status, &output).is_empty(),
+            _ => true,
+        }
 }
 
 /// The key of `known` that lists a failure.
 fn key_of(finding: &Finding, scenario: &Scenario) -> Option<String> {
-    let keys = [Signature::of(finding), Signature::without_source(finding)].map(|it| it.to_string());
-    keys.into_iter().find(|key| can_be_known(finding) && scenario.known.contains_key(key))
+    Signature::keys(finding).into_iter().find(|key| can_be_known(finding) && scenario.known.contains_key(key))
 }
 
 /// A run that has met a known bug.
@@ -109,7 +114,7 @@ impl Run<'_> {
 
         self.findings.iter().any(may_be_cause)
             && match Symptom::of(finding) {
-                Symptom::Panic { message, .. } => is_echo(message),
+                Symptom::Panic { message, .. } => is_echo(&message),
                 Symptom::Error(lines) => lines.into_iter().any(is_echo),
                 Symptom::Violation(_) | Symptom::Other => self.needs_running_service(finding),
                 Symptom::Exit { .. } | Symptom::Assertion { .. } | Symptom::Standstill => false,

@@ -6,12 +6,14 @@ use std::path::Path;
 use parking_lot::Mutex;
 use regatta_scenario::read_text;
 
-use super::wording::without_data;
+use super::wording::{announces_key, without_data};
 
 /// The characters of a line that its name quotes.
 const QUOTED_MAX: usize = 60;
 /// The most lines of a statement that are searched for the text of its message.
 const STATEMENT_LINES_MAX: usize = 6;
+/// What code usually calls a variable that holds an error.
+const NAMES_OF_ERRORS: [&str; 6] = ["cause", "e", "err", "error", "reason", "why"];
 
 /// One entry for each place that has failed. The program keeps its line numbers if its source is edited during a search.
 static READ: Mutex<BTreeMap<String, Place>> = Mutex::new(BTreeMap::new());
@@ -47,6 +49,13 @@ impl Place {
     pub(super) fn spells_out(&self, message: &str) -> bool {
         let word = message.split(|char: char| !char.is_alphabetic()).next().unwrap_or_default();
         !word.is_empty() && self.statement.contains(&format!("\"{word}"))
+    }
+
+    /// Whether the message `label: value` comes from code such as `panic!("missing key: {key}")`, which passes on no error.
+    pub(super) fn fills_in_key(&self, label: &str, value: &str) -> bool {
+        let Some((_, arguments)) = self.statement.split_once(": {") else { return false };
+        let mut names = arguments.split(|char: char| !char.is_alphanumeric());
+        announces_key(label) && !value.contains(' ') && !names.any(|name| NAMES_OF_ERRORS.contains(&name))
     }
 
     fn within(file: &str, source: &str, number: usize) -> Option<Self> {

@@ -10,12 +10,14 @@ use regatta_scenario::document::Finding;
 use regatta_text::name_text;
 
 use super::place::Place;
-use super::wording::{first_words, last_words, without_data, without_names};
+use super::wording::{first_words, last_words, with_causes, without_data, without_names};
 use crate::run::play::STANDSTILL;
-use crate::run::verdict::EXITED;
+use crate::run::verdict::{DURING_PANIC, EXITED};
 
 /// How the finding of a checker begins, unless the checker names a rule.
 const VIOLATES: &str = "the history violates";
+/// How the finding of an expectation `run` begins.
+const COMMAND_FAILS: &str = "the command fails: ";
 /// How the lines begin that the judges add below an error.
 const CONTEXT: [&str; 2] = ["before that, ", "in this run, "];
 
@@ -28,25 +30,39 @@ impl Signature {
         Self::with(finding, Place::in_source)
     }
 
-    /// The signature on a machine that lacks the source of the service.
-    pub(super) fn without_source(finding: &Finding) -> Self {
-        Self::with(finding, Place::numbered)
+    /// The keys of `known` that match a failure, the narrowest first. Some are written where the source of the service is missing.
+    pub(super) fn keys(finding: &Finding) -> Vec<String> {
+        let locators: [fn(&str) -> Place; 2] = [Place::in_source, Place::numbered];
+        let mut keys = locators.map(|locate| Self::with(finding, locate).0).to_vec();
+        if let Symptom::Panic { place: Some(place), .. } = Symptom::of(finding) {
+            keys.extend(locators.map(|locate| name_text(format!("panic in {}", locate(place).name))));
+        }
+        keys
     }
 
     fn with(finding: &Finding, locate: fn(&str) -> Place) -> Self {
         let Finding { what, message, .. } = finding;
         let (subject, detail) = match Symptom::of(finding) {
-            Symptom::Panic { place: None, message } => ("panic".to_owned(), without_data(message)),
+            Symptom::Panic { place: None, message } => ("panic".to_owned(), without_data(&message)),
             Symptom::Panic { place: Some(place), message } => {
                 let place = locate(place);
                 // One `panic!` is one bug, whatever it fills in. But one `expect` can pass on different errors, after a colon.
-                let error = message.split_once(": ").map_or("", |(_, error)| error);
-                let is_fixed = place.spells_out(message) || message.starts_with("called `");
-                (format!("panic in {}", place.name), without_data(if is_fixed { error } else { message }))
+                let parts =
+                    message.split_once(": ").filter(|(label, value)| !place.fills_in_key(label, value));
+                let error = parts.map_or("", |(_, error)| error);
+                let is_fixed = place.spells_out(&message) || message.starts_with("called `");
+                (format!("panic in {}", place.name), without_data(if is_fixed { error } else { &message }))
             }
             Symptom::Error(lines) => ("error".to_owned(), without_data(&lines.join(" "))),
             Symptom::Exit { status, output } => (without_data(&status), last_words(&status, &output)),
             Symptom::Assertion { place } => (what.clone(), locate(place).name),
+            // A silent command has only its status, and a line such as `[audit] gap` has no first words.
+            Symptom::Violation(line)
+                if message.starts_with(COMMAND_FAILS)
+                    && (line == message || first_words(line).is_empty()) =>
+            {
+                (what.clone(), without_data(line))
+            }
             Symptom::Violation(details) => (what.clone(), first_words(details)),
             // The rest says in which step, and which of several processes is the busiest.
             Symptom::Standstill => (what.clone(), String::new()),
@@ -71,10 +87,10 @@ impl fmt::Display for Signature {
 
 /// How a bug shows. A place is `file:line`.
 pub(super) enum Symptom<'a> {
-    /// With the first line of its message.
+    /// With the first line of its message, and the causes that it lists.
     Panic {
         place: Option<&'a str>,
-        message: &'a str,
+        message: String,
     },
     /// An entry function has returned the error with these lines.
     Error(Vec<&'a str>),
@@ -104,14 +120,17 @@ impl<'a> Symptom<'a> {
         } else if what == EXITED {
             Self::of_end(message, values, details)
         } else if let Some((place, message)) = panics::parse(message, values) {
-            Self::Panic { place, message }
+            Self::Panic { place, message: with_causes(message, values) }
         } else if let Some(place) = message.strip_prefix("a handler or an effect has panicked at ") {
-            Self::Panic { place: Some(place), message: details.lines().next().unwrap_or_default() }
+            Self::Panic {
+                place: Some(place),
+                message: with_causes(details.lines().next().unwrap_or_default(), details),
+            }
         } else if let Some(place) = message.strip_prefix("`always!` is violated at ") {
             Self::Assertion { place }
         } else if message.starts_with(VIOLATES) {
             Self::Violation(values)
-        } else if message.starts_with("the command fails: ") {
+        } else if message.starts_with(COMMAND_FAILS) {
             Self::Violation(own_lines(values).pop().unwrap_or(message))
         } else {
             Self::Other
@@ -119,6 +138,10 @@ impl<'a> Symptom<'a> {
     }
 
     fn of_end(message: &str, values: &'a str, error: &'a str) -> Self {
+        if let Some((place, message)) = values.strip_prefix(DURING_PANIC).and_then(panics::parse_description)
+        {
+            return Self::Panic { place, message: with_causes(message, values) };
+        }
         if !message.starts_with("a service ") {
             // The name is that of a node, and advice follows the semicolon.
             let status = without_names(message.split([';', '\n']).next().unwrap_or_default());

@@ -13,10 +13,17 @@ const LAST_LINES: usize = 5;
 const BEFORE_CODES: [&str; 5] = ["code", "errno", "error", "signal", "status"];
 /// Words that look like hexadecimal numbers.
 const HEX_WORDS: [&str; 8] = ["add", "added", "bad", "be", "db", "dead", "fd", "feed"];
+/// What follows these words is data, even after a colon or with a slash.
+const BEFORE_KEYS: [&str; 3] = ["id", "key", "name"];
+/// What is quoted after these words is a part of the service, and says which error it is.
+const BEFORE_PARTS: [&str; 7] = ["a", "an", "called", "column", "field", "file", "table"];
+/// How the crate `tempfile` begins a name, and how many random characters follow.
+const TEMPORARY: (&str, usize) = (".tmp", 6);
 
 /// The message on one line, with `#` for each piece of data.
 pub(super) fn without_data(message: &str) -> String {
-    let message = without_keys(&without_temporary_names(message));
+    let message = without_random_names(&without_temporary_names(message));
+    let message = ['"', '`', '\''].into_iter().fold(message, |text, quote| without_keys(&text, quote));
     let is_separator = |char: char| !char.is_alphanumeric() && char != '-';
 
     let mut text = String::new();
@@ -39,6 +46,22 @@ pub(super) fn without_data(message: &str) -> String {
         }
     }
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(CHARS_MAX).collect()
+}
+
+/// The first line of a panic, with the causes that anyhow and eyre list further down in `text`.
+pub(super) fn with_causes(first_line: &str, text: &str) -> String {
+    let below = text.lines().skip_while(|line| line.trim() != "Caused by:").skip(1);
+    let causes =
+        below.take_while(|line| line.starts_with(' ')).map(|line| match line.trim().split_once(": ") {
+            Some((number, cause)) if number.parse::<usize>().is_ok() => cause,
+            _ => line.trim(),
+        });
+    [first_line].into_iter().chain(causes).collect::<Vec<_>>().join(": ")
+}
+
+/// Whether a text ends with a word such as `key` or `user_id`.
+pub(super) fn announces_key(text: &str) -> bool {
+    BEFORE_KEYS.contains(&&*last_word(text))
 }
 
 /// The first words of what a checker has found. One checker may find different things, such as a lost order or a double charge.
@@ -66,8 +89,8 @@ pub(super) fn last_words(status: &str, output: &[&str]) -> String {
         let next = last.get(index + 1).filter(|_| line.ends_with(':')).unwrap_or(&"");
         Some(format!("{} {next}", &line[from..]))
     });
-    // A signal ends a program after any line.
-    let last_line = last.last().filter(|_| !status.contains("signal"));
+    // A signal ends a program after any line, unless the program aborts by itself.
+    let last_line = last.last().filter(|_| !status.contains("signal") || status.contains("SIGABRT"));
     without_data(complaint.as_deref().or(last_line.copied()).unwrap_or_default())
 }
 
@@ -82,15 +105,39 @@ fn without_number(word: &str) -> String {
 }
 
 /// Replaces a quoted word within a sentence, as in `the key "pear" is lost`. In `Corrupt("header")`, the word is the error.
-fn without_keys(message: &str) -> String {
-    let mut parts: Vec<&str> = message.split('"').collect();
-    for index in (1..parts.len()).step_by(2) {
-        let follows_word = parts[index - 1].trim_end().ends_with(char::is_alphabetic);
-        if follows_word && !parts[index].contains(' ') {
-            parts[index] = "#";
-        }
+fn without_keys(message: &str, quote: char) -> String {
+    // The space tells an opening quote from an apostrophe.
+    let opening = format!(" {quote}");
+    let mut text = String::new();
+    let mut rest = message;
+    while let Some((before, after)) = rest.split_once(&opening)
+        && let Some((quoted, after)) = after.split_once(quote)
+    {
+        text += &format!("{before} {quote}{}{quote}", if is_key(before, quoted) { "#" } else { quoted });
+        rest = after;
     }
-    parts.join("\"")
+    text + rest
+}
+
+fn is_key(before: &str, quoted: &str) -> bool {
+    let word = last_word(before);
+    let is_path = quoted.contains(['/', '.']) && !quoted.contains('@');
+    let is_in_sentence = !word.is_empty() && !BEFORE_PARTS.contains(&&*word);
+    !quoted.contains(' ') && (announces_key(before.trim_end_matches(':')) || is_in_sentence && !is_path)
+}
+
+/// The letters at the end of a text, in lowercase.
+fn last_word(text: &str) -> String {
+    text.rsplit(|char: char| !char.is_alphabetic()).next().unwrap_or_default().to_lowercase()
+}
+
+fn without_random_names(message: &str) -> String {
+    let (prefix, length) = TEMPORARY;
+    let parts = message.split(prefix).enumerate().map(|(index, part)| {
+        let rest = part.trim_start_matches(|char: char| char.is_ascii_alphanumeric());
+        if index > 0 && part.len() - rest.len() == length { format!("#{rest}") } else { part.to_owned() }
+    });
+    parts.collect::<Vec<_>>().join(prefix)
 }
 
 #[cfg(test)]
@@ -103,6 +150,11 @@ mod tests {
             ("bad checksum 0a1b2c3d", "bad checksum fedcbafe"),
             ("at 0x7f, after 12ms", "at 0xff, after 1.5s"),
             ("no 67e55044-abcd-426f-9247-bb680e5fe0c8", "no a1a2a3a4-b1b2-c1c2-d1d2-d3d4d5d6d7d8"),
+            ("order `pear` is lost", "order `plum` is lost"),
+            ("can't find 'pear'", "can't find 'plum'"),
+            ("Missing { key: \"a/pear\" }", "Missing { key: \"a/plum\" }"),
+            ("torn file /n/.tmpIPdSAu", "torn file /n/.tmp3dF0nz"),
+            ("cannot parse \"/n1/wal-7\"", "cannot parse \"/n2/wal-12\""),
             ("n1 lacks [1, 2, -3]", "n12 lacks [7]"),
             ("the key \"pear\" is lost", "the key \"größe\" is lost"),
         ] {
@@ -114,6 +166,10 @@ mod tests {
     fn words_and_error_codes_make_another_message() {
         for (one, other) in [
             ("no header", "no footer"),
+            ("cannot parse \"/n/wal\"", "cannot parse \"/n/manifest\""),
+            ("cannot parse 'wal.log'", "cannot parse 'index.log'"),
+            ("missing field `term`", "missing field `vote`"),
+            ("Custom { error: \"torn\" }", "Custom { error: \"empty\" }"),
             ("bad node", "dead node"),
             ("exit status: 1", "exit status: 2"),
             ("Corrupt(\"header\")", "Corrupt(\"index\")"),

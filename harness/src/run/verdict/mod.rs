@@ -7,6 +7,7 @@ mod checks;
 mod clients;
 pub(super) mod command;
 mod doubts;
+mod ended;
 mod further;
 mod grounds;
 mod judge;
@@ -24,6 +25,7 @@ pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
 pub(crate) use checks::judge_expectations;
+pub(crate) use ended::{DURING_PANIC, SIMULATION_ENDED, judge_ended};
 pub(crate) use further::judge_further;
 pub(crate) use judge::{
     EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,

@@ -84,6 +84,7 @@ fn with_static(setup: Setup) -> io::Result<()> {
     match (way(&setup), IS_OPEN.swap(true, SeqCst)) {
         ("panics", true) => panic!("it is set already"),
         ("refuses", true) | ("fails at once", false) => Err(io::Error::other("it does not open")),
+        ("recovers badly", true) => Err(io::Error::other("it does not open: torn record")),
         ("fails later", true) => {
             thread::sleep(Duration::from_secs(5));
             panic!("an ordinary bug")
@@ -152,9 +153,13 @@ pub(crate) fn a_run_is_invalid_if_threads_serve_after_their_main_has_returned() 
 
 pub(crate) fn a_failure_at_the_second_start_names_a_static_as_its_likely_cause() {
     let steps = "step = [{ sleep = '1s' }, { restart = { node = 'n' } }, { sleep = '9s' }]";
-    for (way, is_named) in
-        [("panics", true), ("refuses", true), ("fails at once", false), ("fails later", false)]
-    {
+    for (way, is_named) in [
+        ("panics", true),
+        ("refuses", true),
+        ("fails at once", false),
+        ("fails later", false),
+        ("recovers badly", false),
+    ] {
         let output = project("with a static", way, steps).suite("regatta run", 1);
         let parts = ["the likely cause is a `static`", "`--world process`"];
         assert_eq!(parts.map(|part| output.contains(part)), [is_named; 2], "{way}: {output}");

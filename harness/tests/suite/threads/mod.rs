@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod conformance;
+mod findings;
 mod hosted;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 mod rarer_waits;
@@ -15,6 +16,12 @@ use std::time::{Duration, Instant};
 
 use regatta_harness::behaviour::Behaviours;
 
+pub(crate) use self::findings::{
+    a_known_exit_hides_no_earlier_failure_and_a_bare_status_cannot_be_known,
+    exits_are_told_apart_by_their_panics_or_their_last_lines,
+    explore_shows_a_limit_of_the_harness_and_has_no_finding,
+    the_causes_of_a_panic_count_but_not_its_key_and_its_place_covers_all_messages,
+};
 pub(crate) use self::hosted::{
     a_failure_at_the_second_start_names_a_static_as_its_likely_cause,
     a_panic_counts_once_in_every_world_although_the_service_has_a_hook,
@@ -33,6 +40,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
         behaviours.add_program("unmodelled", unmodelled::make_call);
         behaviours.add_program("only instance", unmodelled::only_instance);
     }
+    findings::add(behaviours);
     hosted::add(behaviours);
     services::add(behaviours);
     if std::env::var_os(WITH_OUTSIDE).is_some() {

@@ -154,6 +154,7 @@ fn main() -> ExitCode {
         a_failed_run_says_what_each_file_has_lost_and_keeps_the_files,
         explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewhere,
         a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced,
+        a_sync_of_all_files_covers_only_what_its_own_node_has_staged,
         files_and_folders_have_virtual_times_which_a_crash_keeps,
         added_cuts_spare_the_first_start_of_a_node_with_threads,
         the_folder_keeps_the_disk_of_a_failure_however_many_crashes_follow,

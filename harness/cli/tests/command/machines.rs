@@ -55,6 +55,32 @@ fn a_folder_for_sockets_is_a_nodes_own_unless_the_key_shares_it() {
 }
 
 #[test]
+fn leftovers_of_locks_are_not_shared_and_notes_tell_what_became_of_each_named_path() {
+    let (_outside, path) = outside(&["made", "pids", "stale", "guessed", "meant"]);
+    let lock = tempfile::Builder::new().suffix(".lock").tempfile_in("/tmp").expect("a file");
+    let lock = lock.path().display();
+    drop(UnixListener::bind(format!("{path}/stale/socket")).expect("it listens"));
+
+    let program =
+        format!("[[process]]\non = 'n'\ncommand = ['sh', '-c', 'mkdir -p {path}/made; exec sleep 99']\n");
+    // Each of these names would be taken already if it were shared.
+    let takes = once("n", &format!("mkdir {lock} {path}/made/x {path}/pids/it.pid {path}/stale/socket"));
+    let names = once("n", &format!("ls {path}/stale {path}/guessed {path}/meant"));
+    let (ended, _) = run(&format!("shared_paths = ['{path}/meant']\n{TWO_NODES}{program}{takes}{names}"));
+
+    let text = ended.text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(ended.code, Some(0), "{text}");
+    for note in [
+        format!("all nodes share the machine's `{path}/guessed`, which the file names"),
+        format!("`{lock}` (the place of a lock or pid file)"),
+        format!("`{path}/made` (a program makes it with `mkdir`)"),
+        format!("`{path}/stale` (the place of a Unix socket)"),
+    ] {
+        assert!(text.contains(&note), "{note}: {text}");
+    }
+}
+
+#[test]
 fn programs_and_the_folders_that_a_file_names_stay_shared() {
     let (outside, path) = outside(&["tool/bin", "tool/lib", "spelt", "by variable", "temporary", "unnamed"]);
     let at = |name| outside.path().join(name);

@@ -4,6 +4,7 @@ use std::fs::{self, Metadata};
 use std::io::Seek;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -15,8 +16,8 @@ use super::life::Life;
 use super::lookup::{Found, borrow, each_disk, have_models, path_of, unfollowed};
 use super::mappings::Mapping;
 use super::names::Entry;
-use super::outside;
-use super::times::{Subject, WallClock};
+use super::outside::{self, Departure};
+use super::times::{Effect, Reading, Subject, WallClock};
 use super::writes::Write;
 
 /// The bit of `O_TMPFILE` that `O_DIRECTORY` lacks, on x86-64 and Arm. The crate `libc` has the flag only for Linux.
@@ -53,6 +54,11 @@ pub(crate) enum Call<'a> {
     TruncateAt(At<'a>),
     /// A function of the C library is about to empty a file unseen. The call is made only if a model has that file.
     TruncateEarly(At<'a>),
+    /// Sets the time of modification. An empty path stands for the descriptor.
+    Touch {
+        file: At<'a>,
+        follows_link: bool,
+    },
     /// Changes a file in a way that is found by comparing.
     Other(RawFd),
 }
@@ -94,7 +100,7 @@ impl Call<'_> {
             let follow = || have_models().then(|| self.follow(caller)).flatten();
             if let Self::Sync(descriptor) = *self {
                 // The file may have been written unseen.
-                Subject::Open(descriptor).date(caller.now, false);
+                Subject::Open(descriptor).date(caller.now, Effect::Keeps);
             }
             let changed = self.changed_files();
             if changed.is_empty() {
@@ -102,8 +108,8 @@ impl Call<'_> {
             }
 
             let result = follow().unwrap_or_else(|| (caller.perform)(None));
-            for (file, is_new) in changed.into_iter().filter(|_| result.is_ok()) {
-                file.date(caller.now, is_new);
+            for (file, effect) in changed.into_iter().filter(|_| result.is_ok()) {
+                file.date(caller.now, effect);
             }
             Some(result)
         })
@@ -139,29 +145,38 @@ impl Call<'_> {
             Self::Link(from, to) => caller.change_names(&[from, to], Naming::Link),
             Self::Rename(from, to) => caller.change_names(&[from, to], Naming::Replace),
             Self::Remove(path) => caller.change_names(&[path], Naming::Replace),
-            Self::Other(_) => None,
+            Self::Touch { .. } | Self::Other(_) => None,
         }
     }
 
-    /// The files and folders to which the call may give a real time, each with whether the call creates it.
-    fn changed_files(&self) -> Vec<(Subject, bool)> {
-        let folder = |at: At<'_>| (Subject::Target(at.path().with_file_name("")), false);
+    /// The files and folders to which the call may give a real time, or which it moves.
+    fn changed_files(&self) -> Vec<(Subject, Effect)> {
+        let folder = |at: At<'_>| (Subject::Target(at.path().with_file_name("")), Effect::Changes);
         match *self {
             Self::Write { descriptor, .. }
             | Self::Truncate(descriptor)
             | Self::Allocate(descriptor, _)
             | Self::Other(descriptor) => {
                 let file = Subject::Open(descriptor);
-                Vec::from_iter(file.metadata().is_ok_and(|it| it.is_file()).then_some((file, false)))
+                Vec::from_iter(
+                    file.metadata().is_ok_and(|it| it.is_file()).then_some((file, Effect::Changes)),
+                )
             }
             Self::Open(at, flags) if flags & (libc::O_CREAT | libc::O_TRUNC) != 0 => {
                 let file = Subject::Target(at.path());
-                if file.metadata().is_ok() { vec![(file, false)] } else { vec![(file, true), folder(at)] }
+                match file.metadata() {
+                    Ok(_) if flags & libc::O_TRUNC == 0 => vec![(file, Effect::Keeps)],
+                    Ok(_) => vec![(file, Effect::Changes)],
+                    Err(_) => vec![(file, Effect::Creates), folder(at)],
+                }
             }
-            Self::TruncateAt(at) => vec![(Subject::Target(at.path()), false)],
-            Self::Create(at) => vec![(Subject::Entry(at.path()), true), folder(at)],
-            Self::Link(_, to) => vec![(Subject::Entry(to.path()), false), folder(to)],
-            Self::Rename(from, to) => vec![(Subject::Entry(to.path()), false), folder(from), folder(to)],
+            Self::TruncateAt(at) => vec![(Subject::Target(at.path()), Effect::Changes)],
+            Self::Touch { file, follows_link } => vec![(Subject::at(file, follows_link), Effect::Changes)],
+            Self::Create(at) => vec![(Subject::Entry(at.path()), Effect::Creates), folder(at)],
+            Self::Link(_, to) => vec![(Subject::Entry(to.path()), Effect::Keeps), folder(to)],
+            Self::Rename(from, to) => {
+                vec![(Subject::Entry(to.path()), Effect::Keeps), folder(from), folder(to)]
+            }
             Self::Remove(at) => vec![folder(at)],
             Self::Open(..)
             | Self::TruncateEarly(_)
@@ -183,7 +198,7 @@ impl Call<'_> {
                 descriptor > libc::STDERR_FILENO && is_file() && life.fails_change()
             }
             Self::Sync(_) | Self::SyncMemory(_) | Self::SyncAll => life.fails_change(),
-            Self::Map(_) | Self::Other(_) | Self::TruncateEarly(_) => false,
+            Self::Map(_) | Self::Touch { .. } | Self::Other(_) | Self::TruncateEarly(_) => false,
             Self::Open(At(_, path), flags) => {
                 life.has_lost(path) || (flags & (libc::O_CREAT | libc::O_TRUNC) != 0 && life.fails_change())
             }
@@ -218,7 +233,7 @@ struct Written<'a> {
 impl Caller<'_> {
     /// A thread beside the simulation has the real time.
     fn now(&self) -> SystemTime {
-        (self.now)().unwrap_or_else(SystemTime::now)
+        (self.now)(Reading::Counted).unwrap_or_else(SystemTime::now)
     }
 
     fn write(&self, mut file: &fs::File, offset: Option<u64>, parts: &[&[u8]], flags: i32) -> Answer {
@@ -228,7 +243,7 @@ impl Caller<'_> {
         let found =
             if flags & libc::O_DSYNC == 0 { Found::of(&metadata) } else { Found::open_as(file.as_raw_fd()) };
         let Some(found) = found else {
-            outside::has_opened(&metadata, flags);
+            outside::has_opened(&metadata, flags, self.node);
             return None;
         };
         // On Linux, even a write with an offset appends.
@@ -334,7 +349,7 @@ impl Caller<'_> {
     }
 
     fn sync_all(&self) -> Result<(), Errno> {
-        outside::syncs_all();
+        outside::syncs_all(self.node);
         let Some(node) = self.node else {
             // A thread of a library may sync for any node.
             each_disk(Disk::sync_all);
@@ -381,7 +396,7 @@ impl Caller<'_> {
             && let Ok(metadata) = file.metadata()
         {
             let Some(found) = Found::of(&metadata) else {
-                outside::has_opened(&metadata, flags);
+                outside::has_opened(&metadata, flags, self.node);
                 return Some(result);
             };
             found.with(|disk, id| {
@@ -450,8 +465,13 @@ impl Caller<'_> {
             }
         };
         Some(announce(WriteMoment::During).and_then(|()| {
+            let linked = paths.last().filter(|_| naming == Naming::Replace).and_then(|it| it.linked_file());
             let result = perform()?;
             observe();
+            // It has lost its last name in the folder, and lives on under a name outside.
+            if let Some((_, departure)) = linked.filter(|(metadata, _)| Found::of(metadata).is_none()) {
+                departure.note(false);
+            }
             announce(WriteMoment::After).map(|()| result)
         }))
     }
@@ -486,8 +506,15 @@ impl At<'_> {
         if let Some(file) = fs::symlink_metadata(self.path()).ok().and_then(|metadata| Found::of(&metadata))
             && self.place().is_none_or(|(folder, _)| !folder.is_on_disk_of(&file))
         {
-            outside::has_left(&file, naming == Naming::Link);
+            Departure::of(file).note(naming == Naming::Link);
         }
+    }
+
+    /// The node's file at this path, if it has another name too.
+    fn linked_file(self) -> Option<(Metadata, Departure)> {
+        let metadata = fs::symlink_metadata(self.path()).ok().filter(|it| it.is_file() && it.nlink() > 1)?;
+        let departure = Departure::of(Found::of(&metadata)?);
+        Some((metadata, departure))
     }
 
     /// The folder of a node that has this path's entry, and the entry.

@@ -55,5 +55,5 @@ pub(crate) use mappings::Mapping;
 pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
 pub(crate) use record_locks::{Access, RecordLock};
 pub use temporary::{temporary_folder, without_temporary_names};
-pub(crate) use times::{Subject, Times};
+pub(crate) use times::{Reading, Subject, Times};
 pub use writes::{Waiting, Write, WriteCounts, Writes};

@@ -22,7 +22,7 @@ use super::outside::Outside;
 use super::record_locks::RecordLocks;
 use super::stored_inodes;
 use super::temporary::temporary_folder;
-use super::times::Births;
+use super::times::Dates;
 use super::tree::Tree;
 use super::writes::Writes;
 
@@ -74,7 +74,7 @@ pub(super) struct State {
     kept: KeptDisks,
     losses: VecDeque<String>,
     following: Vec<Following>,
-    pub(super) births: Births,
+    pub(super) dates: Dates,
     pub(super) record_locks: RecordLocks,
     /// The note on the first file that had the number of a replaced inode.
     stored_inode: Option<String>,
@@ -350,7 +350,7 @@ impl State {
         if let Err(error) = disk.install() {
             return self.note_failed_copy(node, &error);
         }
-        self.births.pass_on(&old, &disk.identities());
+        self.dates.pass_on(&old, &disk.identities());
         if self.stored_inode.is_none() {
             self.stored_inode = stored_inodes::note(node, &disk.tree(), &old);
         }

@@ -3,7 +3,7 @@
 //! No power cut touches these files, so they need no model. A copy of each file as of its last sync is enough. A file without
 //! such a copy has nothing durable if it was created during the run, and is durable as a whole if it is older.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
 use std::os::fd::RawFd;
 use std::time::SystemTime;
@@ -21,11 +21,25 @@ const FILES_MAX: usize = 65_536;
 
 #[derive(Debug)]
 pub(super) struct Outside {
-    /// With the real time of birth, because a new file may get the inode of a removed one.
-    files: BTreeMap<Inode, (Option<SystemTime>, Durable)>,
+    files: BTreeMap<Inode, Listed>,
     copied_bytes: u64,
     /// An unlisted file is durable if it was born before this real time.
     synced_at: SystemTime,
+}
+
+#[derive(Debug)]
+struct Listed {
+    /// The real time, because a new file may get the inode of a removed one.
+    born: Option<SystemTime>,
+    durable: Durable,
+    /// The nodes that were seen to write it. `None` stands for a thread of no node.
+    writers: BTreeSet<Option<String>>,
+}
+
+/// What was durable of some files while a node's disk had them.
+pub(super) struct Departure {
+    found: Found,
+    files: Vec<(Identity, Durable)>,
 }
 
 /// How much of a file survives every power cut.
@@ -46,7 +60,7 @@ impl Outside {
     }
 
     pub(super) fn set(&mut self, file: Identity, durable: Durable) {
-        self.remove(file);
+        let writers = self.remove(file).map(|it| it.writers).unwrap_or_default();
         if self.files.len() >= FILES_MAX {
             *self = Self::new();
         }
@@ -57,16 +71,15 @@ impl Outside {
             durable => durable,
         };
         self.copied_bytes += durable.bytes();
-        self.files.insert(file.inode, (file.born, durable));
+        self.files.insert(file.inode, Listed { born: file.born, durable, writers });
     }
 
     /// The durable bytes of a file that arrives in a node's folder with these `visible` ones.
     pub(super) fn take(&mut self, file: Identity, visible: &Pages) -> Pages {
-        let is_new = file.born.is_some_and(|born| born > self.synced_at);
-        let len = match self.remove(file) {
+        let len = match self.remove(file).map(|it| it.durable) {
             Some(Durable::Copy(pages)) => return pages,
             Some(Durable::Length(len)) => len.min(visible.len),
-            None if is_new => 0,
+            None if self.is_new(file) => 0,
             Some(Durable::Always) | None => visible.len,
         };
         let mut durable = visible.clone();
@@ -74,14 +87,46 @@ impl Outside {
         durable
     }
 
-    fn remove(&mut self, file: Identity) -> Option<Durable> {
-        let (born, durable) = self.files.remove(&file.inode)?;
-        self.copied_bytes -= durable.bytes();
-        (born == file.born).then_some(durable)
+    fn remove(&mut self, file: Identity) -> Option<Listed> {
+        let listed = self.files.remove(&file.inode)?;
+        self.copied_bytes -= listed.durable.bytes();
+        (listed.born == file.born).then_some(listed)
     }
 
-    fn is_always_durable(&self, file: Identity) -> bool {
-        matches!(self.files.get(&file.inode), Some((born, Durable::Always)) if *born == file.born)
+    fn get(&self, file: Identity) -> Option<&Durable> {
+        self.files.get(&file.inode).filter(|it| it.born == file.born).map(|it| &it.durable)
+    }
+
+    fn is_new(&self, file: Identity) -> bool {
+        file.born.is_some_and(|born| born > self.synced_at)
+    }
+
+    fn add_writer(&mut self, file: Identity, node: Option<&str>) {
+        self.files.entry(file.inode).and_modify(|it| _ = it.writers.insert(node.map(str::to_owned)));
+    }
+}
+
+impl Listed {
+    /// Whether only other nodes have written it. In doubt, they have not.
+    fn is_foreign_to(&self, node: &str) -> bool {
+        !self.writers.is_empty() && self.writers.iter().all(|it| it.as_ref().is_some_and(|it| it != node))
+    }
+}
+
+impl Departure {
+    /// Of a file, or of each file below a folder.
+    pub(super) fn of(found: Found) -> Self {
+        let files = found.with(|disk, id| Ok(disk.durable_below(id))).unwrap_or_default();
+        Self { found, files }
+    }
+
+    /// The files have names elsewhere, from which they may come back. While a file stays linked, only its disk sees its syncs.
+    pub(super) fn note(self, stays_linked: bool) {
+        let mut outside = self.found.files.outside();
+        for (file, durable) in self.files {
+            outside.set(file, if stays_linked { Durable::Always } else { durable });
+            outside.add_writer(file, Some(&self.found.node));
+        }
     }
 }
 
@@ -92,12 +137,23 @@ impl Durable {
 }
 
 /// A file that no disk has is opened or written with these flags.
-pub(super) fn has_opened(metadata: &Metadata, flags: i32) {
-    if flags & libc::O_DSYNC != 0 {
-        each(|outside| outside.set(Identity::of(metadata), Durable::Always));
-    } else if metadata.is_file() && metadata.len() == 0 {
-        each(|outside| outside.set(Identity::of(metadata), Durable::Length(0)));
+pub(super) fn has_opened(metadata: &Metadata, flags: i32, node: Option<&str>) {
+    if !metadata.is_file() {
+        return;
     }
+    let file = Identity::of(metadata);
+    each(|outside| {
+        if flags & libc::O_DSYNC != 0 {
+            outside.set(file, Durable::Always);
+        } else if metadata.len() == 0 {
+            // Its earlier writers no longer matter.
+            outside.remove(file);
+            outside.set(file, Durable::Length(0));
+        } else if outside.get(file).is_none() {
+            outside.set(file, Durable::Length(if outside.is_new(file) { 0 } else { metadata.len() }));
+        }
+        outside.add_writer(file, node);
+    });
 }
 
 /// Such a file is being synced.
@@ -113,7 +169,7 @@ pub(super) fn syncs(descriptor: RawFd) {
 
     let file = Identity::of(&metadata);
     each(|outside| {
-        if !outside.is_always_durable(file) {
+        if !matches!(outside.get(file), Some(Durable::Always)) {
             outside.set(file, durable.clone());
         }
     });
@@ -124,9 +180,8 @@ pub(super) fn maps(descriptor: RawFd) {
     let Some(metadata) = borrow(descriptor).and_then(|it| it.metadata().ok()) else { return };
     let file = Identity::of(&metadata);
     each(|outside| {
-        let is_new = file.born.is_some_and(|born| born > outside.synced_at);
-        if let Some(durable) = outside.remove(file).or(is_new.then_some(Durable::Length(0))) {
-            outside.set(file, durable);
+        if outside.get(file).is_none() && outside.is_new(file) {
+            outside.set(file, Durable::Length(0));
         }
     });
 }
@@ -136,23 +191,18 @@ pub(super) fn syncs_mapping(number: u64) {
     each(|outside| {
         let mapped = outside.files.iter().filter(|(inode, _)| inode.number == number);
         let mapped: Vec<Identity> =
-            mapped.map(|(inode, (born, _))| Identity { inode: *inode, born: *born }).collect();
+            mapped.map(|(inode, it)| Identity { inode: *inode, born: it.born }).collect();
         mapped.into_iter().for_each(|file| outside.set(file, Durable::Always));
     });
 }
 
-/// All file systems are being synced.
-pub(super) fn syncs_all() {
-    each(|outside| *outside = Outside::new());
-}
-
-/// A file or folder of a node has got a name elsewhere, from which it may come back.
-pub(super) fn has_left(found: &Found, stays_linked: bool) {
-    let files = found.with(|disk, id| Ok(disk.durable_below(id))).unwrap_or_default();
-    let mut outside = found.files.outside();
-    for (file, durable) in files {
-        outside.set(file, if stays_linked { Durable::Always } else { durable });
-    }
+/// A node syncs all its file systems. What other nodes have written is in the caches of other machines.
+pub(super) fn syncs_all(node: Option<&str>) {
+    each(|outside| {
+        outside.files.retain(|_, file| node.is_some_and(|node| file.is_foreign_to(node)));
+        outside.copied_bytes = outside.files.values().map(|file| file.durable.bytes()).sum();
+        outside.synced_at = SystemTime::now();
+    });
 }
 
 /// Such a file belongs to no run yet, so all runs of this program are told.

@@ -3,6 +3,8 @@
 //! The kernel dates each change by the real clock. A time of modification that lies within the real time of the run is therefore
 //! the kernel's, and is replaced: after each change that is seen, and otherwise when a node syncs the file or asks for its times.
 //! No call can set the times of birth and of change, so those are replaced in the answers to `stat`.
+//!
+//! A file at another path keeps its real times. Its virtual ones are remembered, because it may be moved in.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -25,8 +27,19 @@ const CLOCK_SLACK: Duration = Duration::from_secs(1);
 /// So many births are remembered. Beyond that, a file seems born at its last modification.
 const BIRTHS_MAX: usize = 1 << 18;
 
+/// With more files that nodes have created at other paths, all are forgotten.
+const DRAFTS_MAX: usize = 65_536;
+
 /// What the wall clock of the calling node reads, if a node calls.
-pub(crate) type WallClock<'a> = &'a dyn Fn() -> Option<SystemTime>;
+pub(crate) type WallClock<'a> = &'a dyn Fn(Reading) -> Option<SystemTime>;
+
+/// Many readings within one turn move a clock ahead.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Reading {
+    Counted,
+    /// For files at other paths: a run must not depend on what the machine has there.
+    Free,
+}
 
 /// The file that a call names.
 #[derive(Debug)]
@@ -45,9 +58,29 @@ pub(crate) struct Times {
     pub(crate) accessed: SystemTime,
 }
 
-/// The virtual time at which each file was created.
+/// What a call does to the time of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Creates,
+    Changes,
+    Keeps,
+}
+
+/// The virtual times that the kernel does not keep.
 #[derive(Debug, Default)]
-pub(super) struct Births(BTreeMap<Identity, SystemTime>);
+pub(super) struct Dates {
+    births: BTreeMap<Identity, SystemTime>,
+    drafts: BTreeMap<Identity, Draft>,
+}
+
+/// A file that a node has created outside of the run's folders.
+#[derive(Debug, Clone, Copy)]
+struct Draft {
+    born: SystemTime,
+    modified: SystemTime,
+    /// Another length shows an unseen write. The real time would show it only in some runs, because its clock is coarse.
+    len: u64,
+}
 
 impl Subject {
     /// The file of a call such as `fstatat`, for which an empty path stands for the descriptor.
@@ -61,19 +94,25 @@ impl Subject {
 
     /// Its times, if it is in the folders of a run.
     pub(crate) fn times(&self, now: WallClock<'_>) -> Option<Times> {
-        unfollowed(|| self.date(now, false))
+        unfollowed(|| self.date(now, Effect::Keeps))
     }
 
-    /// Replaces the time that the kernel has given it. `is_new` says that the call has created it.
-    pub(super) fn date(&self, now: WallClock<'_>, is_new: bool) -> Option<Times> {
+    /// Replaces the time that the kernel has given it.
+    pub(super) fn date(&self, now: WallClock<'_>, effect: Effect) -> Option<Times> {
         let metadata = self.metadata().ok()?;
-        let files = self.run(&metadata)?;
+        let Some(files) = self.run(&metadata) else {
+            note_draft(&metadata, now, effect);
+            return None;
+        };
+        let file = Identity::of(&metadata);
+        let draft = files.lock().dates.drafts.remove(&file).filter(|_| effect != Effect::Creates);
         let is_real =
             |time: &SystemTime| (files.begun - CLOCK_SLACK..SystemTime::now() + CLOCK_SLACK).contains(time);
 
         let mut modified = metadata.modified().ok()?;
         if is_real(&modified) {
-            modified = now()?;
+            let unchanged = draft.filter(|draft| effect == Effect::Keeps && draft.len == metadata.len());
+            modified = unchanged.map(|draft| draft.modified).or_else(|| now(Reading::Counted))?;
             // The model tells an unseen write by the time that is about to be replaced.
             if let Some(found) = Found::of(&metadata) {
                 found.with(|disk, id| {
@@ -85,7 +124,7 @@ impl Subject {
             set_modified(&self.path(), modified, self.flags()).ok()?;
         }
 
-        let born = files.lock().births.of(Identity::of(&metadata), modified, is_new);
+        let born = files.lock().dates.birth(file, draft.map_or(modified, |draft| draft.born), effect);
         let accessed = metadata.accessed().ok().filter(|time| !is_real(time)).unwrap_or(modified);
         Some(Times { born, modified, accessed })
     }
@@ -127,25 +166,54 @@ impl Subject {
     }
 }
 
-impl Births {
+impl Dates {
     /// A file whose creation was not seen is born at the first modification that is known.
-    fn of(&mut self, file: Identity, modified: SystemTime, is_new: bool) -> SystemTime {
+    fn birth(&mut self, file: Identity, modified: SystemTime, effect: Effect) -> SystemTime {
         // Within one tick of the kernel's clock, a new file can get the identity of a removed one.
-        if is_new {
-            self.0.remove(&file);
+        if effect == Effect::Creates {
+            self.births.remove(&file);
         }
-        if self.0.len() < BIRTHS_MAX {
-            self.0.entry(file).or_insert(modified);
+        if self.births.len() < BIRTHS_MAX {
+            self.births.entry(file).or_insert(modified);
         }
-        self.0.get(&file).copied().unwrap_or(modified)
+        self.births.get(&file).copied().unwrap_or(modified)
     }
 
     /// Each of the `old` files has been replaced by its copy among the `new` ones.
     pub(super) fn pass_on(&mut self, old: &[Identity], new: &[Identity]) {
-        let born = old.iter().zip(new).filter_map(|(old, new)| Some((*new, self.0.remove(old)?)));
-        let born: Vec<_> = born.collect();
-        self.0.extend(born);
+        pass_on(&mut self.births, old, new);
+        pass_on(&mut self.drafts, old, new);
     }
+
+    fn set_draft(&mut self, metadata: &Metadata, now: SystemTime, effect: Effect) {
+        let file = Identity::of(metadata);
+        if effect == Effect::Creates {
+            self.births.remove(&file);
+        }
+        let born = self.drafts.remove(&file).filter(|_| effect != Effect::Creates).map_or(now, |it| it.born);
+        if self.drafts.len() >= DRAFTS_MAX {
+            self.drafts.clear();
+        }
+        self.drafts.insert(file, Draft { born, modified: now, len: metadata.len() });
+    }
+}
+
+/// Such a file belongs to no run yet, so all runs of this program are told.
+fn note_draft(metadata: &Metadata, now: WallClock<'_>, effect: Effect) {
+    for files in all_runs() {
+        let is_known = || files.lock().dates.drafts.contains_key(&Identity::of(metadata));
+        if (effect == Effect::Creates || (effect == Effect::Changes && is_known()))
+            && let Some(now) = now(Reading::Free)
+        {
+            files.lock().dates.set_draft(metadata, now, effect);
+        }
+    }
+}
+
+fn pass_on<T>(all: &mut BTreeMap<Identity, T>, old: &[Identity], new: &[Identity]) {
+    let passed: Vec<_> =
+        old.iter().zip(new).filter_map(|(old, new)| Some((*new, all.remove(old)?))).collect();
+    all.extend(passed);
 }
 
 /// Opens nothing, because closing any descriptor of a file drops the program's POSIX locks on it.

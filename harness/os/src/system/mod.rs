@@ -63,6 +63,11 @@ pub trait Simulated: Send + Sync {
     /// What `SystemTime` reads, since 1970.
     fn wall(&self) -> Duration;
 
+    /// The same, but it does not count among the readings that move a polled clock ahead.
+    fn peek_wall(&self) -> Duration {
+        self.wall()
+    }
+
     /// The source of its randomness.
     fn random(&self) -> MutexGuard<'_, Random>;
 
@@ -184,10 +189,13 @@ pub fn probe_for_spin_lock(_kernel_id: i32) {
 /// If the run is given up, the result has that thread's stack, and the thread never goes on.
 pub fn blocking_call(_threads: &Threads, _is_given_up: bool) -> Option<Limit> {
     #[cfg(all(shared_glibc, not(regatta_portable)))]
-    let call = symbols::threads::blocked::find(_threads, _is_given_up);
+    {
+        symbols::threads::blocked::find(_threads, _is_given_up)
+    }
     #[cfg(not(all(shared_glibc, not(regatta_portable))))]
-    let call = None;
-    call
+    {
+        None
+    }
 }
 
 /// Closes the Unix sockets that the threads of a node have left. Their numbers stay in use.

@@ -39,7 +39,11 @@ fn start_on_disk(project: &Project, name: &str) -> String {
 pub(crate) fn files_and_folders_have_virtual_times_which_a_crash_keeps() {
     for keys in ["", CUTS] {
         let project = program("ages", "", 1, CRASH, &format!("{keys}\n{FOUND}"));
-        assert_eq!(found(&project, 1), "log 3|shared 5|copy 5|folder 3|link 5|stdio 5|aged 65", "{keys}");
+        assert_eq!(
+            found(&project, 1),
+            "log 3|shared 5|copy 5|folder 3|link 5|stdio 5|aged 65|touched 3|by-path 3|persisted 4|moved 5",
+            "{keys}"
+        );
     }
 }
 

@@ -12,7 +12,10 @@ use std::fs;
 pub(crate) use explained::*;
 use regatta_harness::behaviour::Behaviours;
 pub(crate) use scripts::RAW_SYNC;
-pub(crate) use unsynced::a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced;
+pub(crate) use unsynced::{
+    a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced,
+    a_sync_of_all_files_covers_only_what_its_own_node_has_staged,
+};
 
 use super::conformance::under_valgrind;
 use crate::Project;

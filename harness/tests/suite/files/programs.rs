@@ -29,7 +29,7 @@ pub(super) fn add(behaviours: &mut Behaviours) {
     });
 }
 
-/// Creates files, and changes two of them after 2 s. The next start records the seconds since each birth and modification.
+/// Creates files, and changes or moves some of them after 2 s. The next start records the seconds since each birth and modification.
 fn ages(setup: &Setup) -> io::Result<()> {
     let path = |name| if name == "shared" { setup.shared_path() } else { setup.data_path() }.join(name);
     if setup.starts_before() == 0 {
@@ -41,13 +41,38 @@ fn ages(setup: &Setup) -> io::Result<()> {
         write_with_stdio(&path("stdio"))?;
         assert!(fs::metadata(path("stdio"))?.modified()?.elapsed().is_ok());
         File::create(path("aged"))?.set_modified(SystemTime::now() - Duration::from_secs(60))?;
+        let touched = File::create(path("touched"))?;
+        fs::write(path("by-path"), "x")?;
+        let [mut persisted, moved] = [tempfile::NamedTempFile::new()?, tempfile::NamedTempFile::new()?];
 
-        sleep(Duration::from_secs(2));
+        sleep(Duration::from_secs(1));
+        persisted.write_all(b"x")?;
+        sleep(Duration::from_secs(1));
+        persisted.persist(path("persisted"))?;
+        fs::rename(&moved, path("moved"))?;
+        let name = std::ffi::CString::new(path("by-path").into_os_string().into_encoded_bytes())?;
+        // SAFETY: the name ends with a zero, and the times may be null.
+        unsafe {
+            assert_eq!(libc::futimes(touched.as_raw_fd(), std::ptr::null()), 0);
+            assert_eq!(libc::utimensat(libc::AT_FDCWD, name.as_ptr(), std::ptr::null(), 0), 0);
+        }
         File::options().append(true).open(path("log"))?.write_all(b"y")?;
         return fs::write(path("folder/inner"), "");
     }
 
-    for name in ["log", "shared", "copy", "folder", "link", "stdio", "aged"] {
+    for name in [
+        "log",
+        "shared",
+        "copy",
+        "folder",
+        "link",
+        "stdio",
+        "aged",
+        "touched",
+        "by-path",
+        "persisted",
+        "moved",
+    ] {
         let metadata = fs::symlink_metadata(path(name))?;
         let age = |time: SystemTime| time.elapsed().expect("it is not in the future").as_secs();
         // Not every file system knows births.

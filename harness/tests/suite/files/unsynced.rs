@@ -8,6 +8,7 @@ use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::Duration;
 
 use regatta_harness::behaviour::{Behaviours, Setup};
 
@@ -17,10 +18,23 @@ use crate::Project;
 /// Each way leaves this text in a file of its own name. Before that, some of the files have `OLD`, which is synced.
 const NEW: &str = "new";
 const OLD: &str = "old";
+const SYNC_EVERY: Duration = Duration::from_millis(10);
 
 /// These are right if they sync.
-const ARRIVALS: [&str; 10] =
-    ["moved", "linked", "unnamed", "folder", "stdio", "rewritten", "dsync", "mapped", "large", "returned"];
+const ARRIVALS: [&str; 12] = [
+    "moved",
+    "linked",
+    "unnamed",
+    "folder",
+    "stdio",
+    "rewritten",
+    "dsync",
+    "mapped",
+    "large",
+    "returned",
+    "linked-back",
+    "displaced",
+];
 /// These empty the only copy, and fill it again.
 const TRUNCATIONS: [&str; 5] = ["once-copied", "copied-over", "by-path", "fopen", "creat"];
 
@@ -29,6 +43,38 @@ pub(super) fn add(behaviours: &mut Behaviours) {
         write_in_all_ways(&setup)?;
         std::future::pending::<io::Result<()>>().await
     });
+    behaviours.add_service("stages", async |setup| {
+        let (draft, path) = (setup.shared_path().join("draft"), setup.data_path().join("staged"));
+        if setup.starts_before() > 0 {
+            setup.record("found", &if fs::read(&path)? == NEW.as_bytes() { "kept" } else { "lost" });
+        }
+        fs::write(&draft, NEW)?;
+        tokio::time::sleep(2 * SYNC_EVERY).await;
+        fs::rename(draft, path)?;
+        File::open(setup.data_path())?.sync_all()?;
+        std::future::pending::<io::Result<()>>().await
+    });
+    behaviours.add_service("syncs-all", async |setup| -> io::Result<()> {
+        loop {
+            tokio::time::sleep(SYNC_EVERY).await;
+            if setup.shared_path().join("draft").exists() {
+                rustix::fs::sync();
+            }
+        }
+    });
+}
+
+pub(crate) fn a_sync_of_all_files_covers_only_what_its_own_node_has_staged() {
+    for (syncer, is_lost) in [("n", false), ("other", true)] {
+        let project = Project::with_text(&format!(
+            "worlds = ['sim']\nnode = [{{ name = 'n', cluster = false }}, {{ name = 'other', cluster = false }}]\n\
+             process = [{{ on = 'n', behaviour = 'stages' }}, {{ on = '{syncer}', behaviour = 'syncs-all' }}]\n\
+             step = [{} {{ sleep = '50ms' }}]\nexpect = [{{ id = 'found', history = 'found' }}]",
+            format!("{{ sleep = '50ms' }}, {POWER_CUT},").repeat(10)
+        ));
+        let left = found(&project, 1);
+        assert!(left.split('|').count() == 10 && left.contains("lost") == is_lost, "{syncer}: {left}");
+    }
 }
 
 pub(crate) fn a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced() {
@@ -36,7 +82,7 @@ pub(crate) fn a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced() {
         let project = Project::with_text(&format!(
             "{NODE}\nfile_system = 'posix'\nprocess = [{{ on = 'n', behaviour = 'ways', args = {{ syncs = {syncs} }} }}]\n\
              step = [{} {{ sleep = '50ms' }}]\nexpect = [{{ id = 'found', history = 'found' }}]",
-            format!("{{ sleep = '50ms' }}, {POWER_CUT},").repeat(if syncs == 1 { 10 } else { 40 })
+            format!("{{ sleep = '50ms' }}, {POWER_CUT},").repeat(if syncs == 1 { 10 } else { 80 })
         ));
         found(&project, 1).split('|').map(str::to_owned).collect::<BTreeSet<_>>()
     };
@@ -120,6 +166,17 @@ fn arrive(way: &str, draft: &Path, path: &Path, syncs: bool) -> io::Result<()> {
             sync(draft)?;
         }
         "returned" => fill(path).and_then(|()| fs::rename(path, draft))?,
+        "linked-back" | "displaced" => {
+            fs::write(path, NEW)?;
+            fs::hard_link(path, draft)?;
+            sync(path)?;
+            if way == "displaced" {
+                let other = path.with_extension("other");
+                fs::write(&other, "").and_then(|()| fs::rename(other, path))?;
+            } else {
+                fs::remove_file(path)?;
+            }
+        }
         _ => fill(draft)?,
     }
     fs::rename(draft, path)

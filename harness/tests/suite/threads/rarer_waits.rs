@@ -42,6 +42,8 @@ pub(super) fn run(setup: Setup) -> io::Result<()> {
     calls.futex_operations();
     calls.signals();
     calls.unix_sockets()?;
+    calls.full_queues()?;
+    calls.whole_transfers()?;
     calls.0.report_state("done", true);
     Ok(())
 }
@@ -248,6 +250,70 @@ impl Calls {
         self.note("a listener of tokio", asking.join().ok().map(kind));
         Ok(())
     }
+
+    fn full_queues(&self) -> io::Result<()> {
+        let path = self.0.data_path().join("q");
+        let receiver = UnixDatagram::bind(&path)?;
+        let sender = UnixDatagram::unbound()?;
+        sender.set_nonblocking(true)?;
+        let queued = std::iter::from_fn(|| sender.send_to(b"x", &path).ok()).count();
+        sender.set_nonblocking(false)?;
+        sender.set_write_timeout(Some(WAIT))?;
+        self.waits("a queue that stays full", || kind(sender.send_to(b"x", &path)));
+        sender.set_write_timeout(None)?;
+        let drain = || (0..queued).try_for_each(|_| receiver.recv(&mut [0]).map(drop));
+        self.waits("a full queue", || before(drain, || kind(sender.send_to(b"x", &path))));
+
+        let path = self.0.data_path().join("b");
+        let listener = UnixListener::bind(&path)?;
+        // SAFETY: it takes no pointer.
+        unsafe { libc::listen(listener.as_raw_fd(), 0) };
+        let _first = UnixStream::connect(&path)?;
+        self.waits("a full backlog", || {
+            before(|| listener.accept().map(drop), || kind(UnixStream::connect(&path).map(drop)))
+        });
+        Ok(())
+    }
+
+    fn whole_transfers(&self) -> io::Result<()> {
+        let (near, far) = UnixStream::pair()?;
+        let number = near.as_raw_fd();
+        let write = || (&far).write_all(b"ab");
+        let mut bytes = vec![0_u8; 1 << 20];
+        let [mut short, mut long] =
+            [4, bytes.len()].map(|iov_len| libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len });
+
+        // SAFETY: a message consists of integers and pointers, and each call gets the room that it is told of.
+        unsafe {
+            write()?;
+            self.waits("MSG_WAITALL", || {
+                before(write, || libc::recv(number, short.iov_base, short.iov_len, libc::MSG_WAITALL))
+            });
+
+            let mut message = libc::msghdr { msg_iov: &raw mut short, msg_iovlen: 1, ..std::mem::zeroed() };
+            write()?;
+            self.waits("for a message", || {
+                before(write, || libc::recvmsg(number, &raw mut message, libc::MSG_WAITALL))
+            });
+            self.note("its bytes", &bytes[..5]);
+
+            message.msg_iov = &raw mut long;
+            let read = || (&far).read_exact(&mut bytes.clone());
+            self.note("a long message", before(read, || libc::sendmsg(number, &raw const message, 0)));
+        }
+        Ok(())
+    }
+}
+
+/// Makes a call, for which another thread makes way after a while.
+fn before<T>(make_way: impl FnOnce() -> io::Result<()> + Send, call: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            sleep(WAIT);
+            make_way().expect("it makes way");
+        });
+        call()
+    })
 }
 
 fn time(span: Duration) -> timespec {

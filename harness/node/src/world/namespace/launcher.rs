@@ -100,7 +100,7 @@ impl NamespaceLauncher {
         let slow = (lost > 0).then(|| {
             format!("the switch between the nodes was too slow for {lost} frames, and dropped them")
         });
-        slow.into_iter().chain(shared::note()).collect()
+        slow.into_iter().chain(shared::note()).chain(self.shared.notes()).collect()
     }
 
     fn machine(&self, command: Command, index: NodeIndex) -> io::Result<(Machine, std::process::Child)> {

@@ -2,6 +2,7 @@
 //!
 //! A path that a file spells out is often the place of a server's socket, which has to be the node's own. So such a path is
 //! shared only if nothing points to that use. A path from a placeholder or from `shared_paths` is always meant as the machine's.
+//! The choice depends on what the machine happens to have, so the report tells it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -21,6 +22,10 @@ const VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "HOME", "TMPDIR"];
 const SYSTEM_FILES: [&str; 2] = ["/etc/hosts", "/etc/resolv.conf"];
 /// A program in a folder with such a name has its libraries beside that folder, as in a virtual environment of Python.
 const PROGRAM_FOLDERS: [&str; 3] = ["bin", "sbin", ".bin"];
+/// A file with such an extension keeps a second server off its machine.
+const LOCK_EXTENSIONS: [&str; 3] = ["lock", "lck", "pid"];
+/// A note names so many paths, and counts the rest.
+const NOTED_MAX: usize = 5;
 /// What ends a path in an argument, a script or a configuration, beside white space.
 const SEPARATORS: &str = "\"'`=:;,&|<>()[]{}@";
 
@@ -33,6 +38,10 @@ pub(super) struct SharedPaths {
     pub(super) links: BTreeMap<PathBuf, PathBuf>,
     /// The folders that the file names, and of which each node gets an empty one.
     pub(super) empty: BTreeSet<PathBuf>,
+    /// Those that are shared only because the file spells them out.
+    guessed: BTreeSet<PathBuf>,
+    /// Those that the file spells out and no node sees, each with the reason.
+    hidden: BTreeMap<PathBuf, &'static str>,
 }
 
 impl SharedPaths {
@@ -51,15 +60,39 @@ impl SharedPaths {
             found.inspect(|program| paths.add(program));
         }
 
-        let set_ups = scenario.programs().flat_map(|(_, program)| &program.setup);
-        let created: BTreeSet<PathBuf> = set_ups.flat_map(created_by).collect();
+        let starts =
+            scenario.programs().flat_map(|(_, program)| program.setup.iter().chain([&program.command]));
+        let created: BTreeSet<PathBuf> = starts.flat_map(created_by).collect();
         for template in scenario.templates() {
             paths.add_template(template, &created);
         }
         for arguments in scenario.started().filter_map(|(_, arguments)| arguments) {
             paths_in(&arguments.to_string()).for_each(|path| paths.add_spelt_out(path, &created));
         }
+
+        let is_within = |path: &Path, all: &BTreeSet<PathBuf>| path.ancestors().any(|it| all.contains(it));
+        paths.guessed.retain(|path| !is_within(path, &paths.shared));
+        paths.shared.extend(paths.guessed.iter().cloned());
+        paths.hidden.retain(|path, _| !is_within(path, &paths.shared));
         paths
+    }
+
+    /// Notes for the report on the paths that the file spells out and the machine has.
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        let name = |path: &PathBuf| format!("`{}`", name_text(path));
+        let shared = listing(self.guessed.iter().map(name).collect()).map(|paths| {
+            format!(
+                "all nodes share the machine's {paths}, which the file names; \
+                 list such a path in `shared_paths` if you mean that, or remove it from the machine if it is a leftover"
+            )
+        });
+        let hidden = self.hidden.iter().map(|(path, why)| format!("{} ({why})", name(path)));
+        let hidden = listing(hidden.collect()).map(|paths| {
+            format!(
+                "the nodes do not see the machine's {paths}; to share such a path, list it in `shared_paths`"
+            )
+        });
+        shared.into_iter().chain(hidden)
     }
 
     /// Shares the folder that a path leads into.
@@ -106,14 +139,23 @@ impl SharedPaths {
 
     fn add_spelt_out(&mut self, path: &Path, created: &BTreeSet<PathBuf>) {
         let Some(place) = self.place_of(path) else { return };
-        // Packages install the folders for their servers' sockets directly in `/run`.
-        let is_for_sockets =
-            place.parent() == Some(Path::new(RUN)) || created.contains(&place) || has_socket(&place);
-        if !is_for_sockets {
-            self.shared.insert(place);
-        } else if place.is_dir() {
-            self.empty.insert(place);
+        let why_hidden = if place.parent() == Some(Path::new(RUN)) {
+            // Packages install the folders for their servers' sockets there.
+            "directly in `/run`"
+        } else if created.contains(&place) {
+            "a program makes it with `mkdir`"
+        } else if path.extension().is_some_and(|it| LOCK_EXTENSIONS.iter().any(|lock| it == *lock)) {
+            "the place of a lock or pid file"
+        } else if has_socket(&place) {
+            "the place of a Unix socket"
+        } else {
+            self.guessed.insert(place);
+            return;
+        };
+        if place.is_dir() {
+            self.empty.insert(place.clone());
         }
+        self.hidden.insert(place, why_hidden);
     }
 
     /// The nearest folder at or above a path that exists, if that lies below `/tmp` or `/run`. A file directly in those two
@@ -180,6 +222,14 @@ pub(super) fn note() -> Option<String> {
 /// The path without links, or as it is if it does not exist.
 pub(super) fn real(path: impl AsRef<Path>) -> PathBuf {
     path.as_ref().canonicalize().unwrap_or_else(|_| path.as_ref().to_owned())
+}
+
+fn listing(mut items: Vec<String>) -> Option<String> {
+    if items.len() > NOTED_MAX {
+        let more = items.split_off(NOTED_MAX).len();
+        items.push(format!("and {more} more"));
+    }
+    (!items.is_empty()).then(|| items.join(", "))
 }
 
 fn project() -> PathBuf {

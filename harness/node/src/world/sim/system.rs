@@ -137,14 +137,17 @@ impl SimSystem {
         start::with(|start| add(&start.ahead_ns)).unwrap_or_else(|| add(&self.spent_ns));
     }
 
-    /// Counts a reading of a clock, and returns how far it is ahead of this time.
-    fn read(&self, time_ns: u64) -> Duration {
+    fn count_reading(&self) {
         // A lost count does no harm, so this needs no locked instruction.
         let readings = self.readings.load(Relaxed);
         self.readings.store(readings + 1, Relaxed);
         if readings > READINGS_FREE {
             self.spend(READING_NS);
         }
+    }
+
+    /// How far the clocks of this thread are ahead of this time.
+    fn ahead_of(&self, time_ns: u64) -> Duration {
         let of_machine = start::with(|start| start.ahead_ns.load(Relaxed).saturating_sub(time_ns));
         Duration::from_nanos(of_machine.unwrap_or_else(|| self.spent_ns.load(Relaxed)))
     }
@@ -154,7 +157,8 @@ impl Simulated for SimSystem {
     fn monotonic(&self) -> Duration {
         may_take_budget();
         let tick_ns = self.tick_ns();
-        self.origin + Duration::from_nanos(tick_ns) + self.read(tick_ns)
+        self.count_reading();
+        self.origin + Duration::from_nanos(tick_ns) + self.ahead_of(tick_ns)
     }
 
     fn now_ns(&self) -> u64 {
@@ -162,10 +166,15 @@ impl Simulated for SimSystem {
     }
 
     fn wall(&self) -> Duration {
+        self.count_reading();
+        self.peek_wall()
+    }
+
+    fn peek_wall(&self) -> Duration {
         let clock = current_node().and_then(|node| self.clocks.lock().get(&node)?.upgrade());
         let true_us = || START_UNIX_US + self.tick_ns.load(Relaxed) / 1_000;
         Duration::from_micros(clock.map_or_else(true_us, |clock| clock.unix_us()))
-            + self.read(self.now_ns() / 1_000 * 1_000)
+            + self.ahead_of(self.now_ns() / 1_000 * 1_000)
     }
 
     fn random(&self) -> MutexGuard<'_, Random> {

@@ -12,12 +12,12 @@ use rustix::io::Errno;
 use super::super::posix::{self, original};
 use super::super::redefine::Answer;
 use crate::files::{
-    Access, At, Call, Caller, Life, RecordLock, SlowSyncs, are_followed, cannot_see, have_folders,
+    Access, At, Call, Caller, Life, Reading, RecordLock, SlowSyncs, are_followed, cannot_see, have_folders,
 };
-use crate::system::{SYSTEM, is_simulated, real, start, threads};
+use crate::system::{SYSTEM, Simulated, is_simulated, real, start, threads};
 use crate::threads::Reason;
 
-/// The calls that [`answer`] may answer, apart from `mmap`, and from `copy_file_range`, which no model needs to see.
+/// The calls that [`answer`] may answer, apart from `mmap`, and from `copy_file_range` and `utimensat`, which no model needs to see.
 pub(super) const FOLLOWED: &[c_long] = &[
     libc::SYS_write,
     libc::SYS_writev,
@@ -125,6 +125,10 @@ unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
             libc::SYS_ftruncate => Call::Truncate(descriptor),
             libc::SYS_truncate => Call::TruncateAt(at(AT_FDCWD.into(), a)?),
             libc::SYS_copy_file_range => Call::Other(c as c_int),
+            libc::SYS_utimensat if sets_modified(c) => Call::Touch {
+                file: at(a, b).unwrap_or_else(|| At(descriptor, Path::new(""))),
+                follows_link: d as c_int & libc::AT_SYMLINK_NOFOLLOW == 0,
+            },
             // Other modes punch holes or move data. Those changes are found by comparing.
             libc::SYS_fallocate if b as c_int & !libc::FALLOC_FL_KEEP_SIZE == 0 => {
                 Call::Allocate(descriptor, u64::try_from(c.checked_add(d)?).ok()?)
@@ -183,11 +187,14 @@ fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>
 
 /// Reads the wall clock of this thread's simulation, also within [`real`]. `SystemTime::now` could cost a thread its turn, in the
 /// middle of a call.
-pub(super) fn wall_clock() -> impl Fn() -> Option<SystemTime> {
+pub(super) fn wall_clock() -> impl Fn(Reading) -> Option<SystemTime> {
     let is_simulated = is_simulated();
-    move || {
-        is_simulated
-            .then(|| SYSTEM.with(|slot| slot.with(|system| SystemTime::UNIX_EPOCH + system.wall())))?
+    move |reading| {
+        let read = |system: &dyn Simulated| match reading {
+            Reading::Counted => system.wall(),
+            Reading::Free => system.peek_wall(),
+        };
+        is_simulated.then(|| SYSTEM.with(|slot| slot.with(|system| SystemTime::UNIX_EPOCH + read(system))))?
     }
 }
 
@@ -246,6 +253,13 @@ pub(in crate::system::symbols) unsafe fn note_record_lock(
 unsafe fn is_own_cgroup(path: c_long) -> bool {
     // SAFETY: as the caller says.
     unsafe { at(AT_FDCWD.into(), path) }.is_some_and(|At(_, path)| path == Path::new("/proc/self/cgroup"))
+}
+
+/// # Safety
+/// These are the times for `utimensat`. Null stands for the present.
+unsafe fn sets_modified(times: c_long) -> bool {
+    // SAFETY: as the caller says.
+    unsafe { list::<libc::timespec>(times, 2) }.is_none_or(|times| times[1].tv_nsec != libc::UTIME_OMIT)
 }
 
 fn sleep_in_sync(time: Duration) {

@@ -90,6 +90,27 @@ redefine! {
         status::extended(folder, path, flags, mask, found)
     }
 
+    // Only the system call takes a null path.
+    fn utimensat(folder: c_int, path: *const c_char, times: *const libc::timespec, flags: c_int) -> c_int {
+        if path.is_null() { None } else { call!(SYS_utimensat, folder, path, times, flags) }
+    }
+    fn futimens(number: c_int, times: *const libc::timespec) -> c_int {
+        call!(SYS_utimensat, number.max(-1), 0_usize, times)
+    }
+    // The next four use the kernel's clock only if they get no times.
+    fn utime(path: *const c_char, times: *const c_void) -> c_int {
+        if times.is_null() { call!(SYS_utimensat, AT_FDCWD, path) } else { None }
+    }
+    fn utimes(path: *const c_char, times: *const c_void) -> c_int {
+        if times.is_null() { call!(SYS_utimensat, AT_FDCWD, path) } else { None }
+    }
+    fn lutimes(path: *const c_char, times: *const c_void) -> c_int {
+        if times.is_null() { call!(SYS_utimensat, AT_FDCWD, path, times, libc::AT_SYMLINK_NOFOLLOW) } else { None }
+    }
+    fn futimes(number: c_int, times: *const c_void) -> c_int {
+        if times.is_null() { call!(SYS_utimensat, number.max(-1)) } else { None }
+    }
+
     fn pwrite(number: c_int, data: *const c_void, length: usize, offset: off_t) -> isize {
         call!(SYS_pwrite64, number, data, length, offset)
     }

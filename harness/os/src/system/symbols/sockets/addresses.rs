@@ -36,6 +36,13 @@ impl AddressIn {
         i32::from(unsafe { self.0.cast::<libc::sa_family_t>().read_unaligned() }) == libc::AF_UNSPEC
     }
 
+    /// The bytes behind the family, if that is `AF_UNIX`.
+    pub(super) fn unix_name(&self) -> Option<&[u8]> {
+        // SAFETY: it has so many bytes, unless it is null.
+        let (family, name) = unsafe { super::transfer::bytes(self.0.cast(), self.1) }.split_first_chunk()?;
+        (i32::from(libc::sa_family_t::from_ne_bytes(*family)) == libc::AF_UNIX).then_some(name)
+    }
+
     /// The address, which must have the length of the socket's own form. Only the peer of a UDP socket need not.
     pub(super) fn read_strictly(self, is_v6: bool) -> Result<SocketAddr, Errno> {
         if is_v6 && self.1 < size_of::<sockaddr_in6>() { Err(Errno::INVAL) } else { self.read(is_v6) }
@@ -69,6 +76,10 @@ impl AddressOut {
     /// The first pointer is null, or has as many bytes as the second one says, for as long as the result is used.
     pub(super) const unsafe fn new(address: *mut sockaddr, length: *mut socklen_t) -> Self {
         Self(address, length)
+    }
+
+    pub(super) const fn pointers(self) -> (*mut sockaddr, *mut socklen_t) {
+        (self.0, self.1)
     }
 
     /// Writes as much as fits, and the whole length.

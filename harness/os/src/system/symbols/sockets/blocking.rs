@@ -3,12 +3,12 @@
 use std::ffi::c_int;
 use std::time::Duration;
 
-use libc::iovec;
+use libc::{iovec, msghdr};
 use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
 use super::undecided::is_blocking;
-use super::{Answer, Call, in_simulation, transfer};
+use super::{Answer, Call, in_simulation, transfer, unix};
 use crate::sockets::{Descriptor, LOOK_EVERY, Protocol};
 use crate::system::symbols::threads::family;
 use crate::system::threads;
@@ -118,16 +118,74 @@ pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: Addr
 /// Each part can be written.
 #[inline]
 pub(super) unsafe fn receive(number: c_int, parts: &[iovec], flags: c_int, from: AddressOut) -> Answer {
+    let wants_all = wants_all(number, flags);
     let receive = |parts: &[iovec]| {
         // SAFETY: as the caller says.
-        transfer(number, Direction::In, flags, |call| unsafe { call.receive(number, parts, flags, from) })
+        transfer(number, Direction::In, flags, |call| unsafe {
+            call.receive(number, parts, flags, from).or_else(|| {
+                let part = parts.first().filter(|_| wants_all)?;
+                let (from, length) = from.pointers();
+                call.transfer_part(number, flags, |flags| {
+                    libc::recvfrom(number, part.iov_base, part.iov_len, flags, from, length)
+                })
+            })
+        })
     };
     let first = receive(parts);
-    let is_stream = || in_simulation(|call| call.protocol(number)) == Some(Protocol::Tcp);
-    if flags & (libc::MSG_WAITALL | libc::MSG_PEEK) != libc::MSG_WAITALL || !is_stream() {
-        return first;
+    if wants_all { complete(number, parts, flags, first, receive) } else { first }
+}
+
+/// The same for a message. It is not completed if it has room for ancillary data, which the later calls would drop.
+///
+/// # Safety
+/// The message is one for `recvmsg`.
+pub(super) unsafe fn receive_message(number: c_int, message: &mut msghdr, flags: c_int) -> Answer {
+    let wants_all = message.msg_controllen == 0 && wants_all(number, flags);
+    // SAFETY: as the caller says.
+    unsafe {
+        let first = transfer(number, Direction::In, flags, |call| {
+            call.receive_message(number, message, flags).or_else(|| {
+                wants_all.then(|| {
+                    call.transfer_part(number, flags, |flags| libc::recvmsg(number, message, flags))
+                })?
+            })
+        });
+        if !wants_all {
+            return first;
+        }
+        let parts = transfer::list(message.msg_iov, message.msg_iovlen);
+        complete(number, parts, flags, first, |rest| receive(number, rest, flags, AddressOut::NONE))
     }
-    complete(number, parts, flags, first, receive)
+}
+
+/// Like [`send`], for a message.
+///
+/// # Safety
+/// The message is one for `sendmsg`.
+pub(super) unsafe fn send_message(number: c_int, message: &msghdr, flags: c_int) -> Answer {
+    // SAFETY: as the caller says.
+    unsafe {
+        let in_kernel = |flags| libc::sendmsg(number, message, flags);
+        let to = AddressIn::new(message.msg_name.cast(), message.msg_namelen);
+        let first = unix::send_to(number, to, flags, in_kernel).or_else(|| {
+            transfer(number, Direction::Out, flags, |call| {
+                call.send_message(number, message, flags)
+                    .or_else(|| call.transfer_part(number, flags, in_kernel))
+            })
+        })?;
+        let parts = transfer::list(message.msg_iov, message.msg_iovlen);
+        complete(number, parts, flags, Some(first), |rest| send(number, rest, flags, AddressIn::NONE))
+    }
+}
+
+/// Whether `MSG_WAITALL` applies.
+#[inline]
+fn wants_all(number: c_int, flags: c_int) -> bool {
+    let is_stream = |call: &mut Call<'_>| {
+        Some(call.protocol(number) == Some(Protocol::Tcp) || call.is_unix_stream(number))
+    };
+    flags & (libc::MSG_WAITALL | libc::MSG_PEEK) == libc::MSG_WAITALL
+        && in_simulation(is_stream) == Some(true)
 }
 
 /// Repeats a transfer that was short, for the rest of its parts. An error after some bytes is left for the next call.

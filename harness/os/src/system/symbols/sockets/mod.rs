@@ -195,13 +195,12 @@ redefine! {
         blocking::send(number, &[transfer::part(data, length)], flags, AddressIn::NONE)
     }
     fn sendto(number: c_int, data: *const c_void, length: usize, flags: c_int, to: *const sockaddr, to_length: socklen_t) -> isize {
-        blocking::send(number, &[transfer::part(data, length)], flags, AddressIn::new(to, to_length))
+        let address = AddressIn::new(to, to_length);
+        unix::send_to(number, address, flags, |flags| libc::sendto(number, data, length, flags, to, to_length))
+            .or_else(|| blocking::send(number, &[transfer::part(data, length)], flags, address))
     }
     fn sendmsg(number: c_int, message: *const msghdr, flags: c_int) -> isize {
-        blocking::transfer(number, Direction::Out, flags, |call| call.send_message(number, message.as_ref()?, flags)).and_then(|first| {
-            let parts = transfer::list((*message).msg_iov, (*message).msg_iovlen);
-            blocking::complete(number, parts, flags, Some(first), |rest| blocking::send(number, rest, flags, AddressIn::NONE))
-        })
+        message.as_ref().and_then(|message| blocking::send_message(number, message, flags))
     }
     fn sendmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int {
         blocking::transfer(number, Direction::Out, flags, |call| {
@@ -231,7 +230,7 @@ redefine! {
         blocking::receive(number, &[transfer::part(data, length)], flags, AddressOut::new(from, from_length))
     }
     fn recvmsg(number: c_int, message: *mut msghdr, flags: c_int) -> isize {
-        blocking::transfer(number, Direction::In, flags, |call| call.receive_message(number, message.as_mut()?, flags))
+        message.as_mut().and_then(|message| blocking::receive_message(number, message, flags))
     }
     fn recvmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int, timeout: *mut timespec) -> c_int {
         blocking::transfer(number, Direction::In, flags, |call| {

@@ -4,22 +4,53 @@
 //! also looks at its socket from time to time. A connection with a peer outside of the simulation is left to the kernel: that
 //! peer answers in real time, so virtual time had better stand still.
 
-use std::ffi::c_int;
+use std::ffi::{OsStr, c_int};
+use std::fs;
 use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 use std::sync::PoisonError;
 
 use libc::{sockaddr, socklen_t};
 use rustix::fs::fstat;
-use rustix::net::sockopt::{socket_domain, socket_type};
+use rustix::io::{Errno, ioctl_fionbio};
+use rustix::net::sockopt::{Timeout, socket_domain, socket_timeout, socket_type};
 use rustix::net::{
     AddressFamily, Shutdown, SocketFlags, SocketType, getpeername, getsockname, shutdown, socket_with,
 };
 
+use super::addresses::AddressIn;
+use super::blocking::{Attempt, Blocked, retry};
 use super::duplicates::replace_in_kernel;
+use super::undecided::is_blocking;
 use super::{Answer, Call, checked, in_simulation, simulated};
 use crate::sockets::{Descriptor, PipeId};
 use crate::system::start::{self, Start};
 use crate::system::threads;
+
+/// An address, however it was spelt: see unix(7).
+#[derive(PartialEq)]
+enum Name {
+    Path(PathBuf),
+    Abstract(Vec<u8>),
+}
+
+impl Name {
+    fn of(address: AddressIn) -> Option<Self> {
+        match address.unix_name()? {
+            [0, name @ ..] => Some(Self::Abstract(name.to_vec())),
+            path => fs::canonicalize(OsStr::from_bytes(path.split(|byte| *byte == 0).next()?))
+                .ok()
+                .map(Self::Path),
+        }
+    }
+
+    fn of_socket(number: c_int) -> Option<Self> {
+        let own = getsockname(of_node(number)?).ok()?;
+        // SAFETY: the address has that length, and outlives the call.
+        Self::of(unsafe { AddressIn::new(own.as_ptr().cast(), own.addr_len()) })
+    }
+}
 
 /// A socket of datagrams can receive once it has an address. A stream may still become a client.
 pub(super) fn binds(number: c_int) {
@@ -39,7 +70,15 @@ pub(super) fn listens(number: c_int) {
 pub(super) unsafe fn connect(number: c_int, address: *const sockaddr, length: socklen_t) -> Answer {
     let socket = of_node(number)?;
     // SAFETY: as the caller says.
-    let result = simulated(|_| checked(unsafe { libc::connect(number, address, length) }))?;
+    let (to, connect) =
+        unsafe { (AddressIn::new(address, length), || checked(libc::connect(number, address, length))) };
+    let without_waiting = || {
+        // This call has no flag for that.
+        ioctl_fionbio(socket, true)?;
+        let result = connect();
+        ioctl_fionbio(socket, false).and(result)
+    };
+    let result = await_room(number, to, without_waiting).or_else(|| simulated(|_| connect().map(|_| 0)))?;
 
     in_simulation(|call| {
         let peer = getpeername(socket).ok()??;
@@ -48,7 +87,35 @@ pub(super) unsafe fn connect(number: c_int, address: *const sockaddr, length: so
         let is_inside = call.sockets.descriptors.unix_sockets().any(is_peer);
         is_inside.then(|| call.follow_unix(number))
     });
-    Some(result.map(|_| 0))
+    Some(result)
+}
+
+/// Sends a datagram to an address. `send` makes the real call with the flags that it gets.
+pub(super) fn send_to(number: c_int, to: AddressIn, flags: c_int, send: impl Fn(c_int) -> isize) -> Answer {
+    (flags & libc::MSG_DONTWAIT == 0)
+        .then(|| await_room(number, to, || checked(send(flags | libc::MSG_DONTWAIT) as c_int)))?
+}
+
+/// Repeats a call while the queue of a simulated peer is full. `poll` knows nothing of that queue before a connection.
+fn await_room(number: c_int, to: AddressIn, attempt: impl Fn() -> Result<c_int, Errno>) -> Answer {
+    if !threads::is_member() || to.unix_name().is_none() || !is_blocking(number) {
+        return None;
+    }
+    let socket = of_node(number)?;
+    retry(|call| match attempt() {
+        Err(Errno::AGAIN) if call.has_unix_socket(to) => {
+            let timeout = socket_timeout(socket, Timeout::Send).ok().flatten();
+            Attempt::Blocked(Blocked {
+                has_real_descriptors: true,
+                ..Blocked::on(PipeId::UNIX.key(), timeout, Errno::AGAIN)
+            })
+        }
+        Err(Errno::AGAIN) => Attempt::Done(None),
+        result => {
+            call.sockets.notify_pipe(PipeId::UNIX);
+            Attempt::Done(Some(result.map(|count| count as isize)))
+        }
+    })
 }
 
 /// Frees the addresses of a node that has ended, and lets its peers see that end.
@@ -92,6 +159,30 @@ impl Call<'_> {
             }
             accepted as isize
         }))
+    }
+
+    /// Whether this is a stream for which the thread waits in virtual time. It may be an end of a `socketpair`.
+    pub(super) fn is_unix_stream(&mut self, number: c_int) -> bool {
+        threads::is_member()
+            && matches!(self.sockets.descriptors.get(number), Some(Descriptor::Pipe(_)))
+            && of_node(number).is_some_and(|socket| socket_type(socket) == Ok(SocketType::STREAM))
+    }
+
+    /// Transfers what such a stream allows at once, where the kernel would wait for the rest. `act` makes the real call with the
+    /// flags that it gets.
+    pub(super) fn transfer_part(
+        &mut self,
+        number: c_int,
+        flags: c_int,
+        act: impl FnOnce(c_int) -> isize,
+    ) -> Answer {
+        self.is_unix_stream(number)
+            .then(|| checked(act(flags | libc::MSG_DONTWAIT) as c_int).map(|count| count as isize))
+    }
+
+    fn has_unix_socket(&self, address: AddressIn) -> bool {
+        let mut names = self.sockets.descriptors.unix_sockets().filter_map(Name::of_socket);
+        Name::of(address).is_some_and(|wanted| names.any(|name| name == wanted))
     }
 
     fn follow_unix(&mut self, number: c_int) -> Option<()> {

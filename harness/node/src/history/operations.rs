@@ -198,7 +198,7 @@ impl Client {
                 operation.shows = if is_absent { Shows::Absence } else { Shows::State };
             }
             (_, End::Answered) => {
-                self.answers.entry(operation.kind.clone()).or_default().add(Answers::of(result))
+                self.answers.entry(operation.kind.clone()).or_default().add(Answers::of(result));
             }
             _ => {}
         }

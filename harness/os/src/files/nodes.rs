@@ -198,7 +198,7 @@ impl Files {
                     Ok(tree) if tree.has_files() => kept.add(node, "end".to_owned(), tree),
                     Ok(_) => {}
                     Err(error) => {
-                        _ = notes.insert(format!("the last files of `{node}` could not be kept: {error}"))
+                        _ = notes.insert(format!("the last files of `{node}` could not be kept: {error}"));
                     }
                 }
             }

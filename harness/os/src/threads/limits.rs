@@ -39,7 +39,8 @@ impl Limit {
                     .for_each(|frame| _ = write!(text, "\n    in {frame}"));
             }
             None => {
-                text += "\n    its stack is unknown; it may block the signal SIGURG, which asks for the stack"
+                text +=
+                    "\n    its stack is unknown; it may block the signal SIGURG, which asks for the stack";
             }
         }
         text

@@ -85,7 +85,7 @@ impl<'a> Programs<'a> {
             match &step.action {
                 Action::Register { process, name } => names.push((process, name.clone())),
                 Action::Confirm { process, name, .. } => {
-                    names.push((process, ScopedName::Global(name.clone())))
+                    names.push((process, ScopedName::Global(name.clone())));
                 }
                 Action::Join { process, group } => groups.push((group, process)),
                 Action::Spawn(spawn) => {

@@ -183,7 +183,7 @@ impl<'a> Clients<'a> {
         match self.most_shown(checker) {
             _ if !self.is_expected(checker) => {}
             Shows::Absence => {
-                all.push(format!("no read of `{checker}` has returned a value that was written"))
+                all.push(format!("no read of `{checker}` has returned a value that was written"));
             }
             Shows::Nothing if self.only_writes(checker) => {
                 all.push(format!(

@@ -190,7 +190,7 @@ impl Call<'_> {
         self.sockets.descriptors.insert(number, Descriptor::Pipe(PipeId::UNIX));
         self.sockets.notify_pipe(PipeId::UNIX);
         start::with(|start| {
-            _ = start.unix_sockets.lock().unwrap_or_else(PoisonError::into_inner).insert(number, inode)
+            _ = start.unix_sockets.lock().unwrap_or_else(PoisonError::into_inner).insert(number, inode);
         })
     }
 }

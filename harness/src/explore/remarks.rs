@@ -8,12 +8,10 @@ use regatta_node::history::masked;
 use regatta_text::plural;
 
 use super::tally::kind_of;
-use crate::run::{HALF_RECOVERED, RunReport};
+use crate::run::{HALF_RECOVERED, RunReport, USUAL_UNDER_FAULTS};
 
 /// The most remarks that are told apart.
 const REMARKS_MAX: usize = 10_000;
-/// Fewer runs with faults may share a remark by chance.
-const RUNS_MIN: u64 = 2;
 
 /// Runs that are comparable.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +20,16 @@ enum Class {
     AddedFaults,
     /// A fault of this kind has begun.
     Fault(String),
+}
+
+impl Class {
+    /// Fewer runs may share a remark by chance. With a dozen kinds of faults, that is far likelier for one of the kinds.
+    const fn runs_min(&self) -> u64 {
+        match self {
+            Self::All | Self::AddedFaults => 2,
+            Self::Fault(_) => 6,
+        }
+    }
 }
 
 /// The notes, or the warnings, of the passing runs of one source.
@@ -63,7 +71,9 @@ impl Remarks {
 
         // Remarks of one run that differ only in numbers, as those about `n1` and `n2` do, stay apart.
         let mut repeats: BTreeMap<String, u64> = BTreeMap::new();
-        for text in texts {
+        // The search has its own lines for the checks and faults that those leave out.
+        let is_usual = |text: &str| has_added_faults && USUAL_UNDER_FAULTS.iter().any(|it| text.contains(it));
+        for text in texts.filter(|text| !is_usual(text)) {
             let shape = masked(text);
             let repeat = repeats.entry(shape.clone()).and_modify(|it| *it += 1).or_default();
             let key = format!("{shape} {repeat}");
@@ -89,7 +99,8 @@ impl Remarks {
             if count == all && !varies {
                 return Some(text.clone());
             }
-            let is_common = runs.iter().any(|(class, runs)| *runs >= RUNS_MIN && *runs == self.runs[class]);
+            let is_common =
+                runs.iter().any(|(class, runs)| *runs >= class.runs_min() && *runs == self.runs[class]);
             (is_common || text.starts_with(HALF_RECOVERED))
                 .then(|| format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run")))
         });

@@ -32,6 +32,8 @@ pub(crate) use session::{FaultOrigin, FaultRecord, StepOutcome};
 pub use single::run;
 pub(crate) use verdict::EXITED;
 pub use verdict::RunReport;
-pub(crate) use verdict::{Artifacts, COMMAND, HALF_RECOVERED, Skip, Undone, finding_about};
+pub(crate) use verdict::{
+    Artifacts, COMMAND, HALF_RECOVERED, Skip, USUAL_UNDER_FAULTS, Undone, finding_about,
+};
 
 pub use regatta_node::instrument::{Situation, declared_situations};

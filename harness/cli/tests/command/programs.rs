@@ -230,7 +230,7 @@ fn different_failures_of_one_expected_command_are_different_findings() {
     for (index, complaint) in complaints.iter().enumerate() {
         let program = one_program("command = ['sleep', '99']");
         let audit = audit(&format!("echo checking; echo \"{complaint}\"; false"));
-        folder.write(&format!("{index}.toml"), format!("calm = '100ms'\n{program}{audit}"));
+        folder.write(format!("{index}.toml"), format!("calm = '100ms'\n{program}{audit}"));
     }
     let ended = folder.regatta("explore . --seeds 0..1 --no-shrink".split(' '));
     assert_eq!(ended.code, Some(1), "{}", ended.text);

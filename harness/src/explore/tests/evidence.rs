@@ -82,11 +82,12 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
     let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
     let passed = run::run(Arc::new(scenario), World::Sim, &options);
 
+    let usual = "step 1 (`await`) has failed, which the file tolerates";
     let mut tally = Tally::new(0, &sources);
     for (seed, origin, warnings) in [
         (0, Origin::AsWritten, &[][..]),
-        (2, Origin::AddedFaults, &["7 missed", run::HALF_RECOVERED]),
-        (1, Origin::AddedFaults, &["4 missed", "by chance"]),
+        (2, Origin::AddedFaults, &["7 missed", usual, run::HALF_RECOVERED]),
+        (1, Origin::AddedFaults, &["4 missed", usual, "by chance"]),
     ] {
         let warnings = warnings.iter().map(ToString::to_string).collect();
         let result = Ok(RunReport { warnings, ..passed.clone() });
@@ -98,4 +99,5 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
         &["warning  g: in 2 of 3 passing runs, as with seed 1: 4 missed", run::HALF_RECOVERED],
     );
     assert!(!printed(&tally.document).contains("by chance"));
+    assert!(!printed(&tally.document).contains(usual));
 }

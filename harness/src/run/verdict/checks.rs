@@ -17,7 +17,7 @@ use regatta_scenario::swarm;
 use regatta_text::name_text;
 
 use super::clients::{Clients, declared};
-use super::grounds::{Checked, Gap, Grounds};
+use super::grounds::{Checked, Gap, Grounds, SKIPPED, TOLERATED};
 use super::judge::{collect_history, collect_panics, is_judged, mention_panic};
 use super::strikes::Strikes;
 use super::{command, doubts, linear, recovery};
@@ -65,7 +65,7 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
                 vacuous.extend(checker);
                 gaps.push(Gap::NoEvidence(about(finding(Outcome::Invalid, "", why))));
             }
-            Checked::AfterFailedStep => gaps.push(warning("was not judged, because a step has failed")),
+            Checked::AfterFailedStep => gaps.push(warning(SKIPPED)),
             Checked::CutShort => {}
         }
     }
@@ -307,10 +307,7 @@ impl<'a> Checks<'a> {
         let tolerated_steps = tolerated_steps(self.session);
         gaps.extend(tolerated_steps.iter().map(|ToleratedStep { index, verb, error, .. }| {
             let error = name_text(error.lines().next().unwrap_or_default());
-            Gap::Warning(format!(
-                "step {} (`{verb}`) has failed, which the file tolerates: {error}",
-                index + 1
-            ))
+            Gap::Warning(format!("step {} (`{verb}`) {TOLERATED}: {error}", index + 1))
         }));
 
         let results = self.session.results.lock();

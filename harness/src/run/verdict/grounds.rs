@@ -16,6 +16,12 @@ use crate::run::session::Session;
 /// Names that one message lists.
 const NAMES_SHOWN_MAX: usize = 5;
 
+/// Parts of the warnings about what random faults do to any service: steps fail, and strikes find no node.
+pub(crate) const USUAL_UNDER_FAULTS: [&str; 3] = [TOLERATED, SKIPPED, MISSED];
+pub(super) const TOLERATED: &str = "has failed, which the file tolerates";
+pub(super) const SKIPPED: &str = "was not judged, because a step has failed";
+pub(super) const MISSED: &str = "missed its aim";
+
 /// What a check returns.
 #[must_use]
 pub(crate) enum Checked {

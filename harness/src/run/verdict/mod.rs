@@ -27,6 +27,7 @@ pub(crate) use blame::blame;
 pub(crate) use checks::judge_expectations;
 pub(crate) use ended::{DURING_PANIC, SIMULATION_ENDED, judge_ended};
 pub(crate) use further::judge_further;
+pub(crate) use grounds::USUAL_UNDER_FAULTS;
 pub(crate) use judge::{
     EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
 };

@@ -13,7 +13,7 @@ use regatta_text::{name_text, plural};
 
 use super::RunReport;
 use super::clients::Clients;
-use super::grounds::{Gap, has_added_faults, listed};
+use super::grounds::{Gap, MISSED, has_added_faults, listed};
 use super::timeline::{is_shown, timeline};
 use crate::run::session::{FaultOrigin, Session, finding};
 use crate::world::runs_programs;
@@ -200,7 +200,7 @@ impl<'a> Strikes<'a> {
         gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
         gaps.extend(self.session.faults.misses().into_iter().map(|(name, (count, why))| {
             Gap::Warning(format!(
-                "the fault `{}` missed its aim in {}: {why}",
+                "the fault `{}` {MISSED} in {}: {why}",
                 name_text(&name),
                 plural(count, "strike")
             ))

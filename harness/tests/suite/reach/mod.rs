@@ -66,7 +66,7 @@ pub(crate) fn trials() -> Vec<Trial> {
 fn check_names_a_fault_that_cannot_reach_its_node() {
     let file = |keys: &str, target: &str| {
         Project::with_text(&format!(
-            "{keys}\nnode = [{{ name = 'a', cluster = false }}, {{ name = 'member' }}]
+            "{keys}\nnode = [{{ name = 'a', cluster = false }}, {{ name = 'b' }}]
              process = [{{ on = 'a', behaviour = 'sink' }}]
              step = [{{ fault = {{ clock = '{target}', offset = '1h' }} }}]"
         ))

@@ -4,7 +4,7 @@ use std::io::{self, Read as _};
 use std::os::unix::net::UnixStream;
 use std::sync::LazyLock;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use regatta_os::allocation::uncounted;
 use regatta_os::platform::signals;
@@ -37,9 +37,12 @@ fn wait(mut caught: UnixStream, stop: &watch::Sender<bool>) -> io::Result<()> {
     caught.read_exact(&mut [0])?;
     stop.send_replace(true);
 
-    let first = Instant::now();
-    while first.elapsed() < SAME_INTERRUPTION {
-        caught.read_exact(&mut [0])?;
-    }
+    // On a busy machine this thread may read a signal long after it came, so the time of a read says nothing.
+    thread::sleep(SAME_INTERRUPTION);
+    caught.set_nonblocking(true)?;
+    while caught.read_exact(&mut [0]).is_ok() {}
+
+    caught.set_nonblocking(false)?;
+    caught.read_exact(&mut [0])?;
     std::process::exit(exit::INTERRUPTED.into());
 }

@@ -53,11 +53,11 @@ fn interrupted(
     child.stdin.as_mut().expect("piped").write_all(input.as_bytes()).expect("it reads");
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
     assert!(lines.any(|found| found.expect("text").contains(line)), "`{line}` is missing");
-    // As `timeout` does: once for the process, and once for its group.
-    for _ in 0..2 {
-        let sent = Command::new("kill").args([signal, &child.id().to_string()]).status();
-        assert!(sent.expect("kill is there").success());
-    }
+    // As `timeout` does: once for the process, and once for its group. On a busy machine, a second `kill` would start late
+    // enough to count as a second interruption.
+    let id = child.id().to_string();
+    let sent = Command::new("kill").args([signal, &id, &id]).status();
+    assert!(sent.expect("kill is there").success());
     lines.for_each(drop);
     let code = child.wait().expect("it ended").code();
     let document = fs::read(folder.join("r.json")).expect("a document");

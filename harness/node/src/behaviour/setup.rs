@@ -17,6 +17,7 @@ use super::service::States;
 use super::shared::SharedState;
 use super::shutdown::Shutdown;
 use crate::history::{BEGUN, DONE, EventKind};
+use crate::program::Machine;
 
 /// How the labels of the harness's own processes begin. Views leave those processes out.
 pub const HARNESS_LABEL: &str = "regatta/";
@@ -38,6 +39,8 @@ pub struct Setup {
     pub(crate) starts_before: u64,
     /// Those of its node, if they are simulated.
     pub(crate) workers: Option<Arc<dyn Workers>>,
+    /// What runs the commands of its node, if that is simulated.
+    pub(crate) simulated_machine: Option<Arc<dyn Machine>>,
     /// Those that this start of its node reports.
     pub(crate) states: Arc<States>,
     /// That of this start of its node.

@@ -1,16 +1,15 @@
-//! A program from its set-up to its end. A process of the node stands for it, so that steps and reports treat it like a service.
+//! A program from its start to its end. A process of the node stands for it, so that steps and reports treat it like a service.
 
 use std::future::pending;
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use futures_util::future::{join_all, try_join_all, try_join3};
+use futures_util::future::{try_join, try_join_all};
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
 use regatta_scenario::model::{Program, StopSignal};
@@ -18,11 +17,11 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::child::{Child, LastLines};
-use super::history::{HistoryReader, with_node_options};
+use super::child::Child;
+use super::history::PrintedHistory;
+use super::machine::{Group, Stdout};
+use super::output::LastLines;
 use super::probe::{NoAnswer, ask, ask_until};
-use super::processes::Processes;
-use super::template::fill;
 use crate::behaviour::{Inbox, Setup};
 use crate::history::SERVICE_FAILED;
 
@@ -54,8 +53,8 @@ pub(super) struct Started {
     program: Arc<Program>,
     probing: Probing,
     setup: Setup,
-    pub(super) group: rustix::process::Pid,
-    pub(super) history: Option<HistoryReader>,
+    pub(super) group: Arc<dyn Group>,
+    pub(super) history: Option<Arc<PrintedHistory>>,
     last_lines: LastLines,
     is_paused: AtomicBool,
     /// When its probe `ready` last succeeded; `None` if the probe has failed since.
@@ -86,45 +85,37 @@ impl Drop for Running {
         if end.borrow().is_some() {
             return;
         }
-        // They are stopped first, so that none forks, or reacts to the end of another.
-        Processes::stop(|| Processes::of_group(*group)).signal(Signal::KILL);
+        group.kill();
         program.states.iter().for_each(|(state, _)| setup.report_state(state, false));
         end.send_replace(Some(End::Killed));
     }
 }
 
 impl Started {
-    /// Sets a program up if its node has not run before, and starts it. Also returns the process that stands for it.
+    /// Starts a program that is set up. Also returns the process that stands for it.
     ///
     /// # Errors
     /// Why it does not run.
-    pub(super) async fn start(
+    pub(super) fn start(
         program: Arc<Program>,
         probing: Probing,
         runtime: &Runtime,
         setup: Setup,
     ) -> Result<(Pid, Arc<Self>), String> {
-        if setup.starts_before == 0 {
-            set_up(&program, &setup).await?;
-        }
-
-        let (child, history) = if program.prints_history {
-            let failed = |error| format!("its output gets no socket: {error}");
-            let (history, stdout) = HistoryReader::new(setup.clone()).map_err(failed)?;
-            let command = with_node_options(&program.command, &setup).map_err(failed)?;
-            (Child::start(&command, stdout.into(), &setup)?, Some(history))
-        } else {
-            (Child::start(&program.command, Stdio::piped(), &setup)?, None)
-        };
+        let last_lines = LastLines::default();
+        let history = program.prints_history.then(|| Arc::new(PrintedHistory::new(setup.clone())));
+        let stdout =
+            history.clone().map_or_else(|| Stdout::Lines(last_lines.logging(&setup)), Stdout::History);
+        let child = Child::start(&program.command, stdout, last_lines.logging(&setup), &setup)?;
         let stopping = setup.stopping();
 
         let started = Arc::new(Self {
             program,
             probing,
             setup,
-            group: child.group,
+            group: child.group.clone(),
             history,
-            last_lines: LastLines::default(),
+            last_lines,
             is_paused: AtomicBool::new(false),
             ready_at: Mutex::default(),
             end: watch::Sender::new(None),
@@ -142,10 +133,8 @@ impl Started {
 
     pub(super) fn pause(&self, paused: bool) {
         let was_paused = self.is_paused.swap(paused, Relaxed);
-        if paused {
-            Processes::stop(|| Processes::of_group(self.group));
-        } else if was_paused {
-            Processes::of_group(self.group).signal(Signal::CONT);
+        if paused || was_paused {
+            self.group.pause(paused);
         }
     }
 
@@ -168,12 +157,12 @@ impl Started {
     }
 
     async fn run(&self, child: &mut Child, stopping: impl Future<Output = ()>) {
-        let log = |line: &str| self.last_lines.log(line, &self.setup);
-        let mut output = pin!(child.output(log, log).then(|()| pending::<()>()));
+        let mut output = pin!(child.output().then(|()| pending::<()>()));
         let end = tokio::select! {
+            biased;
             end = self.until_end(child, stopping) => end,
-            () = &mut output => unreachable!("it is pending"),
             why = self.observe() => Err(why),
+            () = &mut output => unreachable!("it is pending"),
         };
         let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
 
@@ -217,7 +206,8 @@ impl Started {
         match &self.history {
             _ if !status.success() => Err(format!("`{name}` has ended with {status}")),
             Some(history) => {
-                group_has_ended(child).await;
+                group_has_ended(&*child.group).await;
+                child.group.drain();
                 history.finish();
                 Ok(())
             }
@@ -233,7 +223,7 @@ impl Started {
             StopSignal::Interrupt => Signal::INT,
             StopSignal::Quit => Signal::QUIT,
         };
-        child.signal(signal);
+        child.group.signal(signal);
         self.pause(false);
 
         let status = child.exit().await?;
@@ -250,13 +240,13 @@ impl Started {
             ));
         }
 
-        group_has_ended(child).await;
+        group_has_ended(&*child.group).await;
         // Programs report a clean shutdown with all sorts of codes, so another code is no failure by itself.
         let is_clean = is_listed || code == 0 || code == SIGNALLED + signal.as_raw();
         Ok((!is_clean).then_some(status))
     }
 
-    /// Follows the program's history, states and readiness. Returns only if a probe cannot be asked at all, with the reason.
+    /// Follows the program's states and readiness. Returns only if a probe cannot be asked at all, with the reason.
     async fn observe(&self) -> String {
         let states = self.program.states.iter().map(async |(state, probe)| {
             loop {
@@ -268,8 +258,7 @@ impl Started {
                 sleep(LOOK_EVERY).await;
             }
         });
-        let history = join_all(self.history.iter().map(HistoryReader::follow)).map(Ok);
-        match try_join3(try_join_all(states), history, self.follow_ready().map(Ok)).await {
+        match try_join(try_join_all(states), self.follow_ready().map(Ok)).await {
             Ok(_) => pending().await,
             Err(why) => why,
         }
@@ -323,6 +312,7 @@ impl Started {
         };
 
         let answer = tokio::select! {
+            biased;
             end = is_gone => return end,
             answer = ask_until(probe, None, patience, within, &self.setup) => answer,
         };
@@ -338,28 +328,8 @@ impl Started {
 }
 
 /// A script may end before the processes that it has started.
-async fn group_has_ended(child: &Child) {
-    while child.has_processes() {
+async fn group_has_ended(group: &dyn Group) {
+    while group.has_processes() {
         sleep(LOOK_FOR_END_EVERY).await;
     }
-}
-
-async fn set_up(program: &Program, setup: &Setup) -> Result<(), String> {
-    for (name, content) in &program.files {
-        let (path, content) = (setup.data_path().join(name), fill(content, setup)?);
-        let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        let written = folder.and_then(|()| std::fs::write(&path, content.as_bytes()));
-        written.map_err(|error| format!("the file `{name}` cannot be written: {error}"))?;
-    }
-
-    for line in &program.setup {
-        let (child, last) = (Child::start(line, Stdio::piped(), setup)?, LastLines::default());
-        let name = child.name.clone();
-        let log = |line: &str| last.log(line, setup);
-        let status = child.finish(log, log).await?;
-        if !status.success() {
-            return Err(last.below(format!("its set-up `{name}` has ended with {status}")));
-        }
-    }
-    Ok(())
 }

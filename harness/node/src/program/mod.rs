@@ -1,31 +1,35 @@
-//! The programs that a file starts on a node of the world `namespace`. This code runs in the node's own OS process.
+//! The programs that a file starts on a node. Their life cycle is the same in `namespace` and `sim`.
 //!
 //! | File | Job |
 //! |---|---|
 //! | `template` | fills in placeholders |
 //! | `files` | keeps a command's output for the harness |
-//! | `processes` | finds and signals the OS processes of a program |
-//! | `child` | starts a command, and reads its output |
+//! | `machine` | what a world implements to start and signal commands |
+//! | `real` | does so for `namespace`; `world::sim::programs` does so for `sim` |
+//! | `child`, `output` | a command that runs, and its lines |
 //! | `probe` | asks a program whether it is ready, or in a state |
 //! | `history` | records the operations that a client prints |
-//! | `life` | a program from its set-up to its end |
-//! | `freeze` | stops all programs of the node |
+//! | `set_up` | writes a program's files, and runs its `setup` |
+//! | `life` | a program from its start to its end |
 //! | `node` | all programs of the node, as steps and conditions address them |
 
 mod child;
 mod files;
-mod freeze;
 mod history;
 mod life;
+mod machine;
 mod node;
+mod output;
 mod probe;
-mod processes;
+mod real;
+mod set_up;
 mod template;
 
 pub use files::{CommandFiles, CommandOf};
 pub(crate) use life::Probing;
 pub use life::UNCLEAN_STOP;
+pub(crate) use machine::Machine;
 pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;
-pub(crate) use processes::memory_kib;
+pub(crate) use real::memory_kib;

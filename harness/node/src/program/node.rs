@@ -1,16 +1,16 @@
 //! All programs of one start of a node, as steps and conditions address them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
 use regatta_scenario::model::{Node, Program, Scenario};
 
-use super::freeze::Frozen;
-use super::history::HistoryReader;
 use super::life::{Probing, Started};
-use super::processes::Processes;
+use super::real::Frozen;
+use super::set_up::set_up;
 use crate::behaviour::Setup;
 
 /// The kernel walks through all pages of a process to tell its memory, which takes too long for each view.
@@ -22,6 +22,8 @@ pub(crate) struct NodePrograms {
     count: usize,
     is_in_cluster: bool,
     probing: Probing,
+    setup: Setup,
+    is_setting_up: AtomicBool,
     /// Each with the process that stands for it.
     started: Mutex<Vec<(Pid, Arc<Started>)>>,
     /// When their memory was last measured, and the result.
@@ -29,18 +31,20 @@ pub(crate) struct NodePrograms {
 }
 
 impl NodePrograms {
-    pub(crate) fn new(scenario: &Scenario, node: &Node, probing: Probing) -> Self {
+    pub(crate) fn new(scenario: &Scenario, node: &Node, setup: Setup, probing: Probing) -> Self {
         let count = scenario.programs().filter(|(process, _)| process.on == node.name).count();
         Self {
             count,
             is_in_cluster: node.cluster,
             probing,
+            setup,
+            is_setting_up: AtomicBool::new(false),
             started: Mutex::default(),
             memory_kib: Mutex::default(),
         }
     }
 
-    /// Starts a program, and returns the process that stands for it.
+    /// Sets a program up if its node has not run before, and starts it. Returns the process that stands for it.
     ///
     /// # Errors
     /// Why it does not run.
@@ -50,9 +54,20 @@ impl NodePrograms {
         runtime: &Runtime,
         setup: Setup,
     ) -> Result<Pid, String> {
-        let (pid, started) = Started::start(program, self.probing, runtime, setup).await?;
+        if setup.starts_before == 0 {
+            self.is_setting_up.store(true, Relaxed);
+            let result = set_up(&program, &setup).await;
+            self.is_setting_up.store(false, Relaxed);
+            result?;
+        }
+
+        let (pid, started) = Started::start(program, self.probing, runtime, setup)?;
         self.started.lock().push((pid, started));
         Ok(pid)
+    }
+
+    pub(crate) fn is_setting_up(&self) -> bool {
+        self.is_setting_up.load(Relaxed)
     }
 
     /// Waits until each program is ready.
@@ -78,7 +93,7 @@ impl NodePrograms {
         }
         let mut last = self.memory_kib.lock();
         last.take_if(|(at, _)| at.elapsed() >= MEASURE_EVERY);
-        last.get_or_insert_with(|| (Instant::now(), Processes::all().memory_kib())).1
+        last.get_or_insert_with(|| (Instant::now(), self.setup.machine().memory_kib())).1
     }
 
     /// Pauses the program for which a process stands, or lets it go on. Does nothing for any other process.
@@ -91,7 +106,7 @@ impl NodePrograms {
     /// Stops all of them, until the result is dropped.
     pub(crate) fn freeze(&self) -> Frozen {
         Frozen::new(
-            self.all().iter().filter(|started| started.is_paused()).map(|started| started.group).collect(),
+            self.all().iter().filter(|started| started.is_paused()).map(|started| started.group.clone()),
         )
     }
 
@@ -103,7 +118,7 @@ impl NodePrograms {
 
     /// Records what the clients have printed so far.
     pub(crate) fn drain(&self) {
-        self.started.lock().iter().flat_map(|(_, started)| &started.history).for_each(HistoryReader::drain);
+        self.started.lock().iter().for_each(|(_, started)| started.group.drain());
     }
 
     fn all(&self) -> Vec<Arc<Started>> {

@@ -1,17 +1,20 @@
 //! Asks a program from its own node: whether it is ready, whether it is in a state, or for `run`.
 
 use std::path::Path;
-use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use regatta_scenario::model::{CommandLine, Probe, ProbeKind, RunCommand};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::child::{Child, LastLines};
+use super::child::Child;
 use super::files::{CommandFiles, CommandOf, Transcript};
+use super::machine::Stdout;
+use super::output::{LastLines, Lines};
 use super::template::fill;
 use crate::behaviour::Setup;
 use crate::http::Request;
@@ -145,26 +148,18 @@ pub(crate) async fn run_command(
 
 async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, NoAnswer> {
     let transcript = transcript.map(Transcript::begin).transpose().map_err(without_file)?;
-    let child = Child::start(line, Stdio::piped(), setup).map_err(NoAnswer::Broken)?;
+    let printed = Arc::new(Printed { transcript, ..Printed::default() });
+    let lines = |take: fn(&Printed, &str)| {
+        let printed = printed.clone();
+        Lines::new(move |line| take(&printed, line))
+    };
+    let child = Child::start(line, Stdout::Lines(lines(Printed::stdout)), lines(Printed::stderr), setup);
+    let child = child.map_err(NoAnswer::Broken)?;
     let name = child.name.clone();
-    let (mut answer, last) = (String::new(), LastLines::default());
-    let keep = |line: &str| {
-        last.push(line);
-        transcript.iter().for_each(|transcript| transcript.push(line));
-    };
-    let on_stdout = |line: &str| {
-        keep(line);
-        if answer.len() <= ANSWER_BYTES_MAX {
-            answer.push_str(line);
-        }
-    };
-    let errors = LastLines::default();
-    let on_stderr = |line: &str| {
-        keep(line);
-        errors.push(line);
-    };
 
-    let status = child.finish(on_stdout, on_stderr).await.map_err(NoAnswer::Broken)?;
+    let status = child.finish().await.map_err(NoAnswer::Broken)?;
+    let Printed { answer, last, errors, .. } = &*printed;
+    let answer = std::mem::take(&mut *answer.lock());
     if !status.success() {
         Err(NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}"))))
     } else if answer.len() > ANSWER_BYTES_MAX {
@@ -173,6 +168,36 @@ async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) ->
         )))
     } else {
         Ok(Answer { text: answer, errors: errors.below(String::new()) })
+    }
+}
+
+/// What a command has printed so far.
+#[derive(Default)]
+struct Printed {
+    transcript: Option<Transcript>,
+    answer: Mutex<String>,
+    /// Of both outputs.
+    last: LastLines,
+    errors: LastLines,
+}
+
+impl Printed {
+    fn stdout(&self, line: &str) {
+        self.keep(line);
+        let mut answer = self.answer.lock();
+        if answer.len() <= ANSWER_BYTES_MAX {
+            answer.push_str(line);
+        }
+    }
+
+    fn stderr(&self, line: &str) {
+        self.keep(line);
+        self.errors.push(line);
+    }
+
+    fn keep(&self, line: &str) {
+        self.last.push(line);
+        self.transcript.iter().for_each(|transcript| transcript.push(line));
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::ffi::OsString;
 
-use regatta_scenario::model::{NodeFact, Piece, Template};
+use regatta_scenario::model::{CommandLine, NodeFact, Piece, Template};
 use regatta_scenario::random::Random;
-use regatta_text::files;
 
 use super::files::CommandFiles;
 use crate::behaviour::Setup;
@@ -20,6 +19,11 @@ pub(super) fn fill(template: &Template, setup: &Setup) -> Result<OsString, Strin
     fill_for(&setup.node, template, setup)
 }
 
+/// The same for the variables of a command.
+pub(super) fn fill_variables(line: &CommandLine, setup: &Setup) -> Result<Vec<(OsString, OsString)>, String> {
+    line.env.iter().map(|(name, value)| Ok((name.into(), fill(value, setup)?))).collect()
+}
+
 fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, String> {
     let mut text = OsString::new();
     for piece in &template.0 {
@@ -27,14 +31,17 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
             Piece::Text(plain) => text.push(plain),
             Piece::Node(other, fact) => text.push(about(other.as_deref().unwrap_or(node), *fact, setup)?),
             Piece::Project => {
-                let here = std::env::current_dir()
-                    .map_err(|error| format!("the current folder is gone: {error}"))?;
-                let project = files::project();
-                text.push(if project.as_os_str().is_empty() { here } else { project });
+                text.push(
+                    setup
+                        .machine()
+                        .project()
+                        .map_err(|error| format!("the current folder is gone: {error}"))?,
+                );
             }
             Piece::History => {
                 let files = CommandFiles::open(&setup.shared);
-                text.push(files.map_err(|error| format!("the history has no folder: {error}"))?.history());
+                let path = files.map_err(|error| format!("the history has no folder: {error}"))?.history();
+                text.push(setup.machine().seen(path));
             }
             Piece::Seed => {
                 let purpose = format!("program {} {}", setup.label, setup.starts_before);
@@ -64,7 +71,8 @@ fn about(node: &str, fact: NodeFact, setup: &Setup) -> Result<OsString, String> 
         NodeFact::Ip => host.ip.to_string().into(),
         NodeFact::Data => {
             let path = setup.shared.folders.path(node);
-            path.map_err(|error| format!("`{node}` gets no data folder: {error}"))?.into()
+            let path = path.map_err(|error| format!("`{node}` gets no data folder: {error}"))?;
+            setup.machine().seen(path).into()
         }
     })
 }

@@ -211,6 +211,11 @@ pub trait NodeControl: Send + Sync {
         false
     }
 
+    /// Whether the `setup` of a simulated program runs. That is not repeated, so nothing may interrupt it.
+    fn is_setting_up(&self) -> bool {
+        false
+    }
+
     /// Whether its service reports this state. In a simulation, the node's own code may ask.
     fn has_state(&self, state: &str) -> bool {
         self.view().counted.states.contains(state)

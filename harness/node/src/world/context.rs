@@ -49,6 +49,7 @@ impl RunContext {
             seed: self.settings.seed,
             starts_before,
             workers: None,
+            simulated_machine: None,
             states: Arc::default(),
             shutdown: Arc::default(),
             shared: self.shared.clone(),

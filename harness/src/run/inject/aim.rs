@@ -120,6 +120,9 @@ impl FaultInjector {
 
 /// Whether the fault may strike at a write of this node. Which nodes run, and in which state, may change during the wait.
 fn is_meant(session: &Session, fault: &Fault, node: &str) -> bool {
+    if session.cluster.node(node).is_ok_and(|node| node.control.is_setting_up()) {
+        return false;
+    }
     target_of(&mut fault.clone()).is_none_or(|target| session.candidates(target).iter().any(|it| it == node))
 }
 

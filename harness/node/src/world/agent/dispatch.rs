@@ -22,7 +22,7 @@ use super::gauges::Sampler;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::Network;
 use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
-use crate::program::{NodePrograms, Probing};
+use crate::program::{Machine, NodePrograms, Probing};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -56,6 +56,11 @@ pub(crate) trait NodePlatform: Send + Sync {
 
     /// The node's workers, if they are simulated.
     fn workers(&self) -> Option<Arc<dyn Workers>> {
+        None
+    }
+
+    /// What runs the node's commands, if that is simulated.
+    fn simulated_machine(&self) -> Option<Arc<dyn Machine>> {
         None
     }
 
@@ -100,7 +105,11 @@ impl Agent {
         platform: Arc<dyn NodePlatform>,
     ) -> Arc<Self> {
         let (name, shared) = (&context.scenario.nodes[index].name, context.shared.clone());
-        let setup = Setup { workers: platform.workers(), ..context.setup(index, starts_before) };
+        let setup = Setup {
+            workers: platform.workers(),
+            simulated_machine: platform.simulated_machine(),
+            ..context.setup(index, starts_before)
+        };
         context.behaviours.register_factories(&node, &setup);
         let control_pid = start_control(node.runtime(), &setup);
         shared.add_node(name, node.clone());
@@ -116,10 +125,11 @@ impl Agent {
             node,
             control_pid,
             context: context.clone(),
-            setup,
+            setup: setup.clone(),
             programs: NodePrograms::new(
                 &context.scenario,
                 &context.scenario.nodes[index],
+                setup,
                 Probing {
                     follows_ready: context.settings.parts.readiness,
                     time_factor: context.settings.time_factor,

@@ -418,6 +418,10 @@ impl NodeControl for SimControl {
         self.machine.as_ref().is_some_and(|machine| machine.start.life.is_over())
     }
 
+    fn is_setting_up(&self) -> bool {
+        self.agent().is_some_and(|agent| agent.programs.is_setting_up())
+    }
+
     fn has_state(&self, state: &str) -> bool {
         self.agent().is_some_and(|agent| agent.setup.states.0.lock().contains(state))
     }

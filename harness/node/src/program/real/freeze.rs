@@ -1,8 +1,13 @@
 //! Stops all programs of a node before a pause or a crash, so that its last report has all that its clients have begun.
 
+use std::any::Any;
+use std::sync::Arc;
+
 use rustix::process::{Pid, Signal};
 
+use super::machine::RealGroup;
 use super::processes::{Processes, is_node};
+use crate::program::machine::Group;
 
 /// Every other process of the node's namespace is stopped, until this is dropped.
 pub(crate) struct Frozen {
@@ -12,7 +17,11 @@ pub(crate) struct Frozen {
 
 impl Frozen {
     /// Stops them, and waits for that.
-    pub(super) fn new(paused: Vec<Pid>) -> Self {
+    pub(in crate::program) fn new(paused: impl Iterator<Item = Arc<dyn Group>>) -> Self {
+        let id =
+            |group: &dyn Any| group.downcast_ref::<RealGroup>().expect("a simulation freezes no node").id;
+        let paused = paused.map(|group| id(&*group)).collect();
+
         // One call stops all at the same moment. Outside of a node's namespace, it would reach all processes of the user.
         if is_node() {
             // SAFETY: a plain system call. It reaches the processes of this namespace, except the first and the caller.

@@ -1,0 +1,92 @@
+//! What the life cycle of a program needs of its world: a machine that starts commands, and the processes of each command.
+//!
+//! No process id passes this interface. The ids of a simulation are virtual, and must never reach the host's `kill`.
+
+use std::any::Any;
+use std::ffi::OsString;
+use std::fmt::Debug;
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use rustix::process::Signal;
+
+use super::history::PrintedHistory;
+use super::output::Lines;
+use super::real::RealMachine;
+use crate::behaviour::Setup;
+
+/// One start of a node, as its commands see it.
+pub(crate) trait Machine: Debug + Send + Sync {
+    /// Starts a command in the node's data folder, as a new process group.
+    fn spawn(&self, command: Command, setup: &Setup) -> io::Result<Spawned>;
+
+    /// Where commands find the project.
+    fn project(&self) -> io::Result<PathBuf>;
+
+    /// Where commands find this path below the root of the data folders.
+    fn seen(&self, path: PathBuf) -> PathBuf {
+        path
+    }
+
+    /// Changes the node's data folder, and keeps a power cut from undoing anything that the folder then holds.
+    fn change_durably(&self, change: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
+        change()
+    }
+
+    /// Adds a line, with its line break, to the node's log.
+    fn log(&self, line: &str);
+
+    /// The memory of all commands.
+    fn memory_kib(&self) -> u64;
+}
+
+/// The process group of a command. Acting on a group that has ended does nothing.
+pub(crate) trait Group: Any + Send + Sync {
+    fn signal(&self, signal: Signal);
+
+    /// Stops its members and their descendants, or lets them go on.
+    fn pause(&self, paused: bool);
+
+    /// Kills its members and their descendants, so that none reacts to the end of another.
+    fn kill(&self);
+
+    fn has_processes(&self) -> bool;
+
+    /// Records the operations that it has printed so far.
+    fn drain(&self) {}
+}
+
+/// A command whose placeholders are filled in.
+pub(crate) struct Command {
+    /// The program, and then its arguments. Never empty.
+    pub(crate) arguments: Vec<OsString>,
+    /// The variables of the file. The machine adds a few.
+    pub(crate) env: Vec<(OsString, OsString)>,
+    pub(crate) stdout: Stdout,
+    pub(crate) stderr: Lines,
+}
+
+/// What takes the standard output of a command.
+pub(crate) enum Stdout {
+    Lines(Lines),
+    /// It needs each write by itself, with its time.
+    History(Arc<PrintedHistory>),
+}
+
+/// A command that has started.
+pub(crate) struct Spawned {
+    pub(crate) group: Arc<dyn Group>,
+    /// The status of its first process.
+    pub(crate) exit: BoxFuture<'static, io::Result<ExitStatus>>,
+    /// Passes its two outputs on, and ends when both are closed.
+    pub(crate) output: BoxFuture<'static, ()>,
+}
+
+impl Setup {
+    pub(super) fn machine(&self) -> &dyn Machine {
+        self.simulated_machine.as_deref().unwrap_or(&RealMachine)
+    }
+}

@@ -1,0 +1,17 @@
+//! Programs as ordinary processes, in the world `namespace`. This code runs in the node's own OS process.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `machine` | starts and signals commands |
+//! | `timed_output` | reads a client's output with the time of each write |
+//! | `processes` | finds and signals the OS processes of a program |
+//! | `freeze` | stops all programs of the node |
+
+mod freeze;
+mod machine;
+mod processes;
+mod timed_output;
+
+pub(super) use freeze::Frozen;
+pub(super) use machine::RealMachine;
+pub(crate) use processes::memory_kib;

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | the front end | [`system`] | defines functions of the C library again, and turns their calls into calls of the models |
 //! | the models | [`sockets`], [`threads`], [`files`] | decide what each call does |
-//! | the real machine | [`platform`], [`allocation`] | processes, memory and signals of the program itself |
+//! | the real machine | [`platform`], [`allocation`], [`mounts`] | processes, memory and signals of the program itself, and the folders of nodes |
 //!
 //! No model uses `system`, so another front end can drive the same models.
 
@@ -16,6 +16,7 @@ pub mod allocation;
     expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
 )]
 pub mod files;
+pub mod mounts;
 pub mod platform;
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),

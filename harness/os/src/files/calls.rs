@@ -1,12 +1,13 @@
 //! What the system calls of a service do to the models of its files.
 
+use std::borrow::Cow;
 use std::fs::{self, Metadata};
 use std::io::Seek;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use regatta_types::{DiskFault, WriteMoment};
 use rustix::io::Errno;
@@ -14,11 +15,10 @@ use rustix::io::Errno;
 use super::disk::{Disk, Origin, WHOLE};
 use super::life::Life;
 use super::lookup::{Found, borrow, each_disk, have_models, path_of, unfollowed};
-use super::mappings::Mapping;
 use super::names::Entry;
 use super::outside::{self, Departure};
+use super::syncs::{Pace, Written};
 use super::times::{Effect, Reading, Subject, WallClock};
-use super::writes::Write;
 
 /// The bit of `O_TMPFILE` that `O_DIRECTORY` lacks, on x86-64 and Arm. The crate `libc` has the flag only for Linux.
 const UNNAMED: i32 = 0o20_000_000;
@@ -75,19 +75,11 @@ pub(crate) struct Caller<'a> {
     pub(crate) now: WallClock<'a>,
     /// Lets the kernel make the call. A write of one part can be given a shorter length.
     pub(crate) perform: &'a dyn Fn(Option<usize>) -> Result<isize, Errno>,
-    pub(crate) slow_syncs: SlowSyncs,
-}
-
-/// Lets a sync take virtual time, on a thread that can wait.
-#[derive(Clone, Copy)]
-pub(crate) struct SlowSyncs {
-    /// Draws how long it takes before and after the moment at which its data is durable. `None` on any other thread.
-    pub(crate) times: fn() -> Option<[Duration; 2]>,
-    pub(crate) sleep: fn(Duration),
+    pub(crate) pace: Pace<'a>,
 }
 
 /// The result of a call, or `None` if the kernel has yet to make it.
-type Answer = Option<Result<isize, Errno>>;
+pub(super) type Answer = Option<Result<isize, Errno>>;
 
 impl Call<'_> {
     /// Makes the call if it concerns the folder of a node.
@@ -116,7 +108,7 @@ impl Call<'_> {
     }
 
     /// Makes the call if it concerns a model.
-    fn follow(&self, caller: &Caller<'_>) -> Answer {
+    pub(super) fn follow(&self, caller: &Caller<'_>) -> Answer {
         let find = |descriptor, if_outside: fn(RawFd)| {
             let found = Found::open_as(descriptor);
             if found.is_none() {
@@ -134,9 +126,7 @@ impl Call<'_> {
                 caller.resize(&fs::File::open(path.path()).ok()?, None)
             }
             Self::Allocate(descriptor, end) => caller.resize(&*borrow(descriptor)?, Some(end)),
-            Self::Sync(descriptor) => {
-                Some(caller.sync(&find(descriptor, outside::syncs)?, &WHOLE).map(|()| 0))
-            }
+            Self::Sync(descriptor) => Some(caller.sync(find(descriptor, outside::syncs)?, WHOLE).map(|()| 0)),
             Self::SyncMemory(ref addresses) => caller.sync_memory(addresses),
             Self::SyncAll => Some(caller.sync_all().map(|()| 0)),
             Self::Map(descriptor) => find(descriptor, outside::maps)?.with(Disk::has_mapped).and(None),
@@ -150,7 +140,7 @@ impl Call<'_> {
     }
 
     /// The files and folders to which the call may give a real time, or which it moves.
-    fn changed_files(&self) -> Vec<(Subject, Effect)> {
+    pub(super) fn changed_files(&self) -> Vec<(Subject, Effect)> {
         let folder = |at: At<'_>| (Subject::Target(at.path().with_file_name("")), Effect::Changes);
         match *self {
             Self::Write { descriptor, .. }
@@ -221,15 +211,6 @@ enum Naming {
     Replace,
 }
 
-/// What a sync, a rename or a removal is about.
-#[derive(Clone, Copy)]
-struct Written<'a> {
-    /// The path within the node's folder.
-    name: &'a Path,
-    /// Whether it is a file that is synced, and is longer than at its last sync.
-    has_grown: bool,
-}
-
 impl Caller<'_> {
     /// A thread beside the simulation has the real time.
     fn now(&self) -> SystemTime {
@@ -269,7 +250,7 @@ impl Caller<'_> {
             });
 
             let Ok(written @ 1..) = written else { return Ok(()) };
-            let bytes = parts.concat();
+            let bytes = if let [only] = parts { Cow::Borrowed(*only) } else { parts.concat().into() };
             disk.change(id, file, self.now(), |content| content.write(start, &bytes[..written as usize]));
             Ok(())
         });
@@ -279,7 +260,7 @@ impl Caller<'_> {
         if flags & libc::O_DSYNC == 0 {
             return result;
         }
-        Some(self.sync(&found, &(start..start + written as u64)).map(|()| written))
+        Some(self.sync(found, start..start + written as u64).map(|()| written))
     }
 
     /// Sets the length of a file, or reserves room up to an offset.
@@ -302,85 +283,6 @@ impl Caller<'_> {
             }
             Ok(())
         });
-        result
-    }
-
-    /// The kernel is not asked, because nothing depends on the real disk.
-    fn sync(&self, found: &Found, bytes: &Range<u64>) -> Result<(), Errno> {
-        // Joining nothing adds the `/` that marks a folder.
-        let name =
-            |disk: &Disk, id| if disk.is_folder(id) { disk.name_of(id).join("") } else { disk.name_of(id) };
-        let name = found.with(|disk, id| Ok(name(disk, id))).unwrap_or_default();
-        let has_grown = found.with(|disk, id| Ok(disk.has_grown(id))).unwrap_or_default();
-
-        self.make_durable(found, Written { name: &name, has_grown }, || {
-            let has_failed = found.with(|disk, id| {
-                let has_failed = found.has(DiskFault::SyncError) && disk.fail_sync(id, bytes)?;
-                if !has_failed {
-                    disk.sync(id, bytes, found.files.file_system)?;
-                }
-                Ok(has_failed)
-            });
-            if has_failed == Some(true) { found.refuse(DiskFault::SyncError).map(drop) } else { Ok(()) }
-        })
-    }
-
-    /// Does the work of a sync within its time. What other threads write after that work is not covered.
-    fn make_durable(
-        &self,
-        found: &Found,
-        written: Written<'_>,
-        work: impl FnOnce() -> Result<(), Errno>,
-    ) -> Result<(), Errno> {
-        let times = (self.slow_syncs.times)();
-        let sleep = |part: usize| {
-            times.inspect(|times| (self.slow_syncs.sleep)(times[part]));
-            // A crashed thread goes on only if a destructor waits for it.
-            let has_crashed = times.is_some() && self.life.is_some_and(Life::is_over);
-            if has_crashed { Err(Errno::IO) } else { Ok(()) }
-        };
-
-        // A fault can strike a sleeping thread as it strikes any other.
-        self.announce(found, written, WriteMoment::During, times.is_none())?;
-        sleep(0)?;
-        work()?;
-        sleep(1)?;
-        self.announce(found, written, WriteMoment::After, false)
-    }
-
-    fn sync_all(&self) -> Result<(), Errno> {
-        outside::syncs_all(self.node);
-        let Some(node) = self.node else {
-            // A thread of a library may sync for any node.
-            each_disk(Disk::sync_all);
-            return Ok(());
-        };
-        let Some(root) = Found::by(|name, disk| disk.root().filter(|_| name == node)) else { return Ok(()) };
-        self.make_durable(&root, Written { name: Path::new(""), has_grown: false }, || {
-            root.with(|disk, _| disk.sync_all());
-            Ok(())
-        })
-    }
-
-    fn sync_memory(&self, addresses: &Range<u64>) -> Answer {
-        let mut result = None;
-        for mapping in Mapping::all().ok()? {
-            let start = addresses.start.max(mapping.addresses.start);
-            let end = addresses.end.min(mapping.addresses.end);
-            if !mapping.is_shared || start >= end {
-                continue;
-            }
-            let Some(found) = Found::by(|_, disk| disk.find_mapped(mapping.inode)) else {
-                outside::syncs_mapping(mapping.inode);
-                continue;
-            };
-
-            let offset = mapping.offset + (start - mapping.addresses.start);
-            if let Err(error) = self.sync(&found, &(offset..offset + (end - start))) {
-                return Some(Err(error));
-            }
-            result = Some(Ok(0));
-        }
         result
     }
 
@@ -456,13 +358,9 @@ impl Caller<'_> {
 
         // The removal of a file that is not there is no write.
         let is_write = naming == Naming::Replace && (exists || paths.len() > 1);
-        let written = Written { name: &name, has_grown: false };
+        let written = Written { found: last.clone(), name, has_grown: false };
         let announce = |moment| {
-            if is_write {
-                self.announce(last, written, moment, moment == WriteMoment::During)
-            } else {
-                Ok(())
-            }
+            if is_write { self.announce(&written, moment, moment == WriteMoment::During) } else { Ok(()) }
         };
         Some(announce(WriteMoment::During).and_then(|()| {
             let linked = paths.last().filter(|_| naming == Naming::Replace).and_then(|it| it.linked_file());
@@ -474,23 +372,6 @@ impl Caller<'_> {
             }
             announce(WriteMoment::After).map(|()| result)
         }))
-    }
-
-    /// Tells the faults that wait for a write. Fails if one of them has ended the node.
-    fn announce(
-        &self,
-        found: &Found,
-        Written { name, has_grown }: Written<'_>,
-        moment: WriteMoment,
-        is_within_call: bool,
-    ) -> Result<(), Errno> {
-        // The write of any other thread would start a fault at a moment that does not repeat.
-        let Some(life) = self.life.filter(|life| self.node == Some(&found.node) && !life.is_over()) else {
-            return Ok(());
-        };
-        let file = if name.as_os_str().is_empty() { "./".into() } else { name.to_string_lossy() };
-        found.files.writes.note(&Write { node: &found.node, file: &file, moment, is_within_call, has_grown });
-        if life.is_over() && life.fails_change() { Err(Errno::IO) } else { Ok(()) }
     }
 }
 

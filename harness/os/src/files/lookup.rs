@@ -33,10 +33,11 @@ thread_local! {
 }
 
 /// A file or folder of a node.
+#[derive(Clone)]
 pub(super) struct Found {
     pub(super) files: Arc<Files>,
     pub(super) node: String,
-    inode: Inode,
+    pub(super) inode: Inode,
 }
 
 /// Keeps calls followed while it lives.
@@ -77,7 +78,7 @@ pub(super) fn add_run(files: &Arc<Files>) {
 }
 
 /// Leaves the calls of this thread to the kernel for a while.
-pub(super) fn unfollowed<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn unfollowed<T>(work: impl FnOnce() -> T) -> T {
     struct Restore(bool);
 
     impl Drop for Restore {
@@ -98,14 +99,14 @@ impl Found {
 
     /// The first file that `choose` finds, which gets the name and the disk of each node.
     pub(super) fn by(choose: impl Fn(&str, &Disk) -> Option<Inode>) -> Option<Self> {
-        runs().into_iter().find_map(|files| {
-            let state = files.lock();
-            let of_node =
-                |(node, it): (&String, &Node)| Some((choose(node, it.disk.as_ref()?)?, node.clone()));
-            let (inode, node) = state.nodes.iter().find_map(of_node)?;
-            drop(state);
-            Some(Self { files, node, inode })
-        })
+        runs().into_iter().find_map(|files| Self::within(files, &choose))
+    }
+
+    /// The same among the nodes of one run.
+    pub(super) fn within(files: Arc<Files>, choose: impl Fn(&str, &Disk) -> Option<Inode>) -> Option<Self> {
+        let of_node = |(node, it): (&String, &Node)| Some((choose(node, it.disk.as_ref()?)?, node.clone()));
+        let (inode, node) = files.lock().nodes.iter().find_map(of_node)?;
+        Some(Self { files, node, inode })
     }
 
     /// The file of a descriptor, even if it was created unseen.
@@ -191,7 +192,7 @@ pub(super) fn all_runs() -> Vec<Arc<Files>> {
 }
 
 /// A link to the file of a descriptor, which works even if the file has no name.
-pub(super) fn path_of(descriptor: RawFd) -> PathBuf {
+pub(crate) fn path_of(descriptor: RawFd) -> PathBuf {
     format!("/proc/self/fd/{descriptor}").into()
 }
 

@@ -1,21 +1,33 @@
-//! What this program has mapped into its memory.
+//! What a process has mapped into its memory.
 
 use std::ops::Range;
-use std::{fs, io};
+use std::{fmt, fs, io};
 
 /// A line of `/proc/self/maps`.
 pub(crate) struct Mapping {
     pub(crate) addresses: Range<u64>,
-    pub(super) is_shared: bool,
-    pub(super) offset: u64,
+    is_shared: bool,
+    offset: u64,
     /// Its number. The line's path is that of the call of `open`, and the file may have another by now.
     pub(super) inode: u64,
 }
 
 impl Mapping {
     pub(crate) fn all() -> io::Result<Vec<Self>> {
-        let lines = fs::read("/proc/self/maps")?;
+        Self::of("self")
+    }
+
+    pub(super) fn of(process: impl fmt::Display) -> io::Result<Vec<Self>> {
+        let lines = fs::read(format!("/proc/{process}/maps"))?;
         Ok(String::from_utf8_lossy(&lines).lines().filter_map(Self::parse).collect())
+    }
+
+    /// The bytes of its file that it shares at these addresses, if any.
+    pub(super) fn shared_bytes(&self, addresses: &Range<u64>) -> Option<Range<u64>> {
+        let start = addresses.start.max(self.addresses.start);
+        let end = addresses.end.min(self.addresses.end);
+        let offset = |address| self.offset + (address - self.addresses.start);
+        (self.is_shared && start < end).then(|| offset(start)..offset(end))
     }
 
     fn parse(line: &str) -> Option<Self> {

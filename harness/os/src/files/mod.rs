@@ -20,7 +20,10 @@
 //! | `outside` | what is durable of a file that is moved into a node's folder |
 //! | `times` | gives files the virtual times of their nodes |
 //! | `record_locks`, `stored_inodes` | notice where a service meets a limit of the simulation |
-//! | `calls` | what each system call does to a disk |
+//! | `decode` | turns a system call into a `Call`, for both front ends |
+//! | `calls`, `syncs` | what each call does to a disk |
+//! | `traced` | the way in for traced programs |
+//! | `shown` | the numbers and times of files that those programs see |
 //! | `lookup`, `mappings` | which disk and which file a call concerns |
 //! | `life` | what the code of a node may still do after its crash |
 //! | `writes` | the faults that wait for a write, or let it fail |
@@ -28,6 +31,8 @@
 
 mod calls;
 mod content;
+#[cfg(target_os = "linux")]
+pub(crate) mod decode;
 mod disk;
 mod kept;
 mod life;
@@ -38,22 +43,29 @@ mod nodes;
 mod outside;
 mod pages;
 mod record_locks;
+mod shown;
 mod stored_inodes;
 mod survival;
+mod syncs;
 mod temporary;
 #[cfg(test)]
 mod tests;
 mod times;
+mod traced;
 mod tree;
 mod writes;
 
-pub(crate) use calls::{At, Call, Caller, SlowSyncs};
+pub(crate) use calls::{At, Call, Caller};
+pub(crate) use disk::Inode;
 pub(crate) use life::Life;
 pub use life::has_failed_call;
-pub(crate) use lookup::{are_followed, cannot_see, have_folders};
+pub(crate) use lookup::{are_followed, cannot_see, have_folders, path_of, unfollowed};
 pub(crate) use mappings::Mapping;
 pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
 pub(crate) use record_locks::{Access, RecordLock};
+pub(crate) use shown::SHOWN_MAX;
+pub(crate) use syncs::{Pace, SlowSyncs, Syncing};
 pub use temporary::{temporary_folder, without_temporary_names};
 pub(crate) use times::{Reading, Subject, Times};
+pub(crate) use traced::{Made, TracedCaller};
 pub use writes::{Waiting, Write, WriteCounts, Writes};

@@ -23,6 +23,7 @@ use super::record_locks::RecordLocks;
 use super::stored_inodes;
 use super::temporary::temporary_folder;
 use super::times::Dates;
+use super::traced::OfPrograms;
 use super::tree::Tree;
 use super::writes::Writes;
 
@@ -75,6 +76,7 @@ pub(super) struct State {
     losses: VecDeque<String>,
     following: Vec<Following>,
     pub(super) dates: Dates,
+    pub(super) programs: OfPrograms,
     pub(super) record_locks: RecordLocks,
     /// The note on the first file that had the number of a replaced inode.
     stored_inode: Option<String>,
@@ -86,11 +88,22 @@ pub(super) struct Node {
     pub(super) paths: [PathBuf; 2],
     /// `None` unless its calls are followed now.
     pub(super) disk: Option<Disk>,
-    /// What its crash has left, while its destructors run. With whether it is followed afterwards.
-    crashed: Option<(Disk, bool)>,
+    /// What its crash has left, while its destructors run.
+    crashed: Option<Crashed>,
+    /// Whether its crashes leave nothing open, so that its files need no new inodes.
+    pub(super) keeps_inodes: bool,
     /// Whether threads that will never run again have its files open.
     is_left_open: bool,
     uncounted_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Crashed {
+    disk: Disk,
+    /// Whether it is followed afterwards.
+    is_followed: bool,
+    /// The real folder, if that is to be changed in place.
+    real: Option<Tree>,
 }
 
 /// What crashes have left of real files.
@@ -149,7 +162,14 @@ impl Files {
             let paths = [path.to_owned(), fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())];
             state.nodes.insert(
                 node.to_owned(),
-                Node { paths, disk: None, crashed: None, is_left_open: false, uncounted_bytes: 0 },
+                Node {
+                    paths,
+                    disk: None,
+                    crashed: None,
+                    keeps_inodes: false,
+                    is_left_open: false,
+                    uncounted_bytes: 0,
+                },
             );
             if self.are_followed {
                 let disk = Disk::mount(path).map_err(|error| state.give_up(node, &error)).ok();
@@ -164,6 +184,11 @@ impl Files {
             state.has_cut_power |= crash == Crash::PowerCut;
             let Some(it) = state.nodes.get_mut(node).filter(|it| it.crashed.is_none()) else { return };
             let is_followed = it.disk.is_some();
+            let keeps_inodes = it.keeps_inodes;
+            if keeps_inodes && !is_followed {
+                // The real folder is what the crash leaves.
+                return;
+            }
             let mut disk = match it.take_disk() {
                 Ok(disk) => disk,
                 Err(error) => return state.note_failed_copy(node, &error),
@@ -178,7 +203,8 @@ impl Files {
                 disk.end_program();
             }
             state.keep(node, at, disk.tree(), &before);
-            state.nodes.entry(node.to_owned()).and_modify(|it| it.crashed = Some((disk, is_followed)));
+            let crashed = Crashed { disk, is_followed, real: keeps_inodes.then_some(before) };
+            state.nodes.entry(node.to_owned()).and_modify(|it| it.crashed = Some(crashed));
         });
     }
 
@@ -219,15 +245,15 @@ impl Files {
     pub fn install(&self, node: &str, life: &Life) {
         self.with(|state| {
             let Some(it) = state.nodes.get_mut(node) else { return };
-            let Some((disk, is_followed)) = it.crashed.take() else { return };
+            let Some(crashed) = it.crashed.take() else { return };
             life.lose_folder(it.paths.clone());
-            state.install(node, disk, is_followed);
+            state.install(node, crashed);
         });
     }
 
     /// A node has stopped without a crash, and its threads will never close their files.
     pub fn leave_open(&self, node: &str) {
-        self.with(|state| state.nodes.get_mut(node).map(|it| it.is_left_open = true));
+        self.with(|state| state.nodes.get_mut(node).map(|it| it.is_left_open = !it.keeps_inodes));
     }
 
     /// Gives the files that were [left open](Self::leave_open) new inodes, on which the next start finds no lock.
@@ -238,7 +264,7 @@ impl Files {
             it.is_left_open = false;
             let is_followed = it.disk.is_some();
             match it.take_disk() {
-                Ok(disk) => state.install(node, disk, is_followed),
+                Ok(disk) => state.install(node, Crashed { disk, is_followed, real: None }),
                 Err(error) => state.note_failed_copy(node, &error),
             }
         });
@@ -262,7 +288,9 @@ impl Files {
 
     /// The limits of the simulation that may be the cause if the run has failed, each as a sentence.
     pub fn likely_causes(&self) -> Vec<String> {
-        self.with(|state| state.record_locks.left_behind.iter().chain(&state.stored_inode).cloned().collect())
+        self.with(|State { record_locks, stored_inode, programs, .. }| {
+            record_locks.left_behind.iter().chain(&*stored_inode).chain(&programs.refused).cloned().collect()
+        })
     }
 
     /// Whether a power cut has lost anything, if one has struck a run with real files.
@@ -297,7 +325,7 @@ impl Files {
     }
 
     /// Acts on the state. The calls that this thread makes meanwhile are the harness's own.
-    fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         unfollowed(|| act(&mut self.lock()))
     }
 
@@ -344,14 +372,21 @@ impl State {
         }
     }
 
-    /// Makes a node's real folder anew from its model.
-    fn install(&mut self, node: &str, mut disk: Disk, is_followed: bool) {
+    /// Makes a node's real folder equal to its model.
+    fn install(&mut self, node: &str, Crashed { mut disk, is_followed, real }: Crashed) {
         let old = disk.identities();
-        if let Err(error) = disk.install() {
+        let old_inodes = disk.inodes();
+        let installed = match &real {
+            Some(real) => disk.install_in_place(real),
+            None => disk.install(),
+        };
+        if let Err(error) = installed {
             return self.note_failed_copy(node, &error);
         }
+
+        self.programs.shown.pass_on(&old_inodes, &disk.inodes());
         self.dates.pass_on(&old, &disk.identities());
-        if self.stored_inode.is_none() {
+        if self.stored_inode.is_none() && real.is_none() {
             self.stored_inode = stored_inodes::note(node, &disk.tree(), &old);
         }
         self.nodes.entry(node.to_owned()).and_modify(|it| it.disk = is_followed.then_some(disk));

@@ -24,6 +24,8 @@ use super::nodes::Files;
 
 /// The clock of files lags behind that of programs, and some file systems keep only seconds.
 const CLOCK_SLACK: Duration = Duration::from_secs(1);
+/// The clock of files moves with the ticks of the kernel, of which a second has at least 100.
+const TICK_MAX: Duration = Duration::from_millis(10);
 /// So many births are remembered. Beyond that, a file seems born at its last modification.
 const BIRTHS_MAX: usize = 1 << 18;
 
@@ -106,27 +108,37 @@ impl Subject {
         };
         let file = Identity::of(&metadata);
         let draft = files.lock().dates.drafts.remove(&file).filter(|_| effect != Effect::Creates);
-        let is_real =
-            |time: &SystemTime| (files.begun - CLOCK_SLACK..SystemTime::now() + CLOCK_SLACK).contains(time);
 
         let mut modified = metadata.modified().ok()?;
-        if is_real(&modified) {
+        if files.is_real(modified) {
             let unchanged = draft.filter(|draft| effect == Effect::Keeps && draft.len == metadata.len());
             modified = unchanged.map(|draft| draft.modified).or_else(|| now(Reading::Counted))?;
-            // The model tells an unseen write by the time that is about to be replaced.
-            if let Some(found) = Found::of(&metadata) {
-                found.with(|disk, id| {
-                    disk.check(id, &metadata);
-                    disk.has_dated(id, modified);
-                    Ok(())
-                });
-            }
-            set_modified(&self.path(), modified, self.flags()).ok()?;
+            self.set_time(&metadata, modified).ok()?;
         }
 
         let born = files.lock().dates.birth(file, draft.map_or(modified, |draft| draft.born), effect);
-        let accessed = metadata.accessed().ok().filter(|time| !is_real(time)).unwrap_or(modified);
+        let accessed = metadata.accessed().ok().filter(|time| !files.is_real(*time)).unwrap_or(modified);
         Some(Times { born, modified, accessed })
+    }
+
+    pub(super) fn set_time(&self, metadata: &Metadata, modified: SystemTime) -> io::Result<()> {
+        // The model tells an unseen write by the time that is about to be replaced.
+        if let Some(found) = Found::of(metadata) {
+            found.with(|disk, id| {
+                disk.check(id, metadata);
+                disk.has_dated(id, modified);
+                Ok(())
+            });
+        }
+        match self {
+            // The way through `/proc` is slower, but also works for a descriptor with `O_PATH`.
+            Self::Open(descriptor)
+                if borrow(*descriptor).is_some_and(|it| it.set_modified(modified).is_ok()) =>
+            {
+                Ok(())
+            }
+            _ => set_modified(&self.path(), modified, self.flags()),
+        }
     }
 
     pub(super) fn metadata(&self) -> io::Result<Metadata> {
@@ -163,6 +175,18 @@ impl Subject {
 
     const fn flags(&self) -> AtFlags {
         if matches!(self, Self::Entry(_)) { AtFlags::SYMLINK_NOFOLLOW } else { AtFlags::empty() }
+    }
+}
+
+impl Files {
+    /// Whether the kernel may have given a file this time during the run.
+    pub(super) fn is_real(&self, time: SystemTime) -> bool {
+        (self.begun - CLOCK_SLACK..SystemTime::now() + CLOCK_SLACK).contains(&time)
+    }
+
+    /// The same for a file that may be the user's, and may have been saved just before the run.
+    pub(crate) fn is_of_run(&self, time: SystemTime) -> bool {
+        time >= self.begun - TICK_MAX && self.is_real(time)
     }
 }
 

@@ -5,7 +5,7 @@ use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -49,8 +49,29 @@ pub(super) enum Body<T> {
 impl Tree {
     /// Creates the folder at a path that is free.
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
+        self.write_over(&Self::default(), folder)
+    }
+
+    /// Turns a folder that is as in `old` into this one.
+    pub(super) fn write_over(&self, old: &Self, folder: &Path) -> io::Result<()> {
         let mut written: BTreeMap<FileId, PathBuf> = BTreeMap::new();
+        // Backwards, so that a folder is empty when it is removed.
+        for (path, was) in old.0.iter().rev() {
+            let real = folder.join(path);
+            match self.0.get(path).filter(|item| item.can_reuse(was)) {
+                Some(item) => {
+                    item.update(was, &real)?;
+                    written.insert(item.id, real);
+                }
+                None if matches!(was.body, Body::Folder) => fs::remove_dir(real)?,
+                None => fs::remove_file(real)?,
+            }
+        }
+
         for (path, item) in &self.0 {
+            if old.0.get(path).is_some_and(|was| item.can_reuse(was)) {
+                continue;
+            }
             let path = folder.join(path);
             match written.get(&item.id) {
                 Some(first) => fs::hard_link(first, path)?,
@@ -119,15 +140,40 @@ impl Attributes {
 
 /// Empty after an error.
 fn read_attribute(read: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> Vec<u8> {
-    /// `XATTR_SIZE_MAX` and `XATTR_LIST_MAX` of Linux.
-    const BYTES_MAX: usize = 64 << 10;
-
-    let mut buffer = vec![0; BYTES_MAX];
-    let length = read(&mut buffer).unwrap_or(0);
-    buffer[..length].to_vec()
+    // An empty buffer asks for the length.
+    let mut buffer = vec![0; read(&mut []).unwrap_or(0)];
+    if !buffer.is_empty() {
+        let length = read(&mut buffer).unwrap_or(0);
+        buffer.truncate(length);
+    }
+    buffer
 }
 
 impl Item {
+    /// Any folder will do, because it may hold a file that stays.
+    fn can_reuse(&self, old: &Self) -> bool {
+        self.id == old.id || matches!((&self.body, &old.body), (Body::Folder, Body::Folder))
+    }
+
+    fn update(&self, old: &Self, path: &Path) -> io::Result<()> {
+        if self.id != old.id {
+            self.attributes.write(path)?;
+            return fs::set_permissions(path, Permissions::from_mode(self.mode));
+        }
+        let (Body::Regular(pages), Body::Regular(old)) = (&self.body, &old.body) else { return Ok(()) };
+        let differing = pages.differing(old);
+        if differing.is_empty() && pages.len == old.len {
+            return Ok(());
+        }
+
+        let file = File::options().write(true).open(path)?;
+        for index in differing.into_iter().filter(|index| index * PAGE < pages.len) {
+            file.write_all_at(pages.page(index), index * PAGE)?;
+        }
+        file.set_len(pages.len)?;
+        file.set_modified(self.modified)
+    }
+
     fn create(&self, path: &Path) -> io::Result<()> {
         match &self.body {
             Body::Folder => {

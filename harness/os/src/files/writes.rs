@@ -75,7 +75,9 @@ impl Writes {
     }
 
     /// Calls the watchers at a moment of a write. Only [`WriteMoment::During`] adds to the counts.
-    pub fn note(&self, write: &Write<'_>) {
+    ///
+    /// Returns whether the waiting of any watcher ends, so that a fault may be about to strike.
+    pub fn note(&self, write: &Write<'_>) -> Waiting {
         if write.moment == WriteMoment::During {
             let mut counts = self.counts.lock();
             counts.all += 1;
@@ -93,7 +95,10 @@ impl Writes {
         }
         drop(files);
 
-        self.watchers.lock().retain_mut(|watcher| watcher(write) == Waiting::GoesOn);
+        let mut watchers = self.watchers.lock();
+        let before = watchers.len();
+        watchers.retain_mut(|watcher| watcher(write) == Waiting::GoesOn);
+        if watchers.len() < before { Waiting::Ends } else { Waiting::GoesOn }
     }
 
     /// Lets a node's disk fail from now on.

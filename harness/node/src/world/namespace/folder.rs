@@ -5,6 +5,8 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use regatta_os::mounts::remove_tree;
+
 const PREFIX: &str = "regatta-nodes-";
 /// Written once the lock is held, so that no run removes a folder that is just being made.
 const HOSTS: &str = "hosts";
@@ -81,21 +83,4 @@ fn remove(folder: &Path) -> io::Result<()> {
     remove_tree(&folder.join(DATA))?;
     remove_tree(&folder.join(MACHINES))?;
     fs::remove_dir_all(folder)
-}
-
-/// Removes a folder that programs have written to, if it exists.
-pub(super) fn remove_tree(folder: &Path) -> io::Result<()> {
-    if folder.exists() && fs::remove_dir_all(folder).is_err() {
-        make_writable(folder)?;
-        fs::remove_dir_all(folder)?;
-    }
-    Ok(())
-}
-
-/// Some programs protect their folders from writes, as Go does with its modules.
-fn make_writable(folder: &Path) -> io::Result<()> {
-    fs::set_permissions(folder, Permissions::from_mode(ONLY_THE_OWNER))?;
-    let entries = fs::read_dir(folder)?.flatten();
-    let mut folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    folders.try_for_each(|entry| make_writable(&entry.path()))
 }

@@ -10,12 +10,11 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
+use regatta_os::mounts::{RUN, TMP, Visible, real};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{CommandLine, Piece, Template};
 use regatta_text::{files, name_text};
 
-pub(super) const TMP: &str = "/tmp";
-pub(super) const RUN: &str = "/run";
 /// The variables that list folders which programs use without naming them.
 const VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "HOME", "TMPDIR"];
 /// On many systems, these are links into `/run`.
@@ -32,12 +31,7 @@ const SEPARATORS: &str = "\"'`=:;,&|<>()[]{}@";
 /// Paths of the machine. No link lies on the way to any of them.
 #[derive(Clone, Default)]
 pub(super) struct SharedPaths {
-    /// The files and folders that all nodes see.
-    shared: BTreeSet<PathBuf>,
-    /// The links by which those were named, with their targets.
-    pub(super) links: BTreeMap<PathBuf, PathBuf>,
-    /// The folders that the file names, and of which each node gets an empty one.
-    pub(super) empty: BTreeSet<PathBuf>,
+    pub(crate) visible: Visible,
     /// Those that are shared only because the file spells them out.
     guessed: BTreeSet<PathBuf>,
     /// Those that the file spells out and no node sees, each with the reason.
@@ -50,7 +44,7 @@ impl SharedPaths {
         let needed = [run_folder.to_owned(), project()].into_iter().chain(SYSTEM_FILES.map(PathBuf::from));
         for path in needed.chain(scenario.shared_paths.iter().map(|path| filled(path).into())) {
             let found = paths.resolve(&path);
-            paths.shared.extend(found);
+            paths.visible.shared.extend(found);
         }
         VARIABLES.into_iter().flat_map(listed_in).for_each(|folder| paths.add(&folder));
         for program in scenario.commands().filter_map(|command| command.arguments.first().map(filled)) {
@@ -71,9 +65,9 @@ impl SharedPaths {
         }
 
         let is_within = |path: &Path, all: &BTreeSet<PathBuf>| path.ancestors().any(|it| all.contains(it));
-        paths.guessed.retain(|path| !is_within(path, &paths.shared));
-        paths.shared.extend(paths.guessed.iter().cloned());
-        paths.hidden.retain(|path, _| !is_within(path, &paths.shared));
+        paths.guessed.retain(|path| !is_within(path, &paths.visible.shared));
+        paths.visible.shared.extend(paths.guessed.iter().cloned());
+        paths.hidden.retain(|path, _| !is_within(path, &paths.visible.shared));
         paths
     }
 
@@ -98,15 +92,7 @@ impl SharedPaths {
     /// Shares the folder that a path leads into.
     pub(super) fn add(&mut self, path: &Path) {
         let place = self.place_of(path);
-        self.shared.extend(place);
-    }
-
-    /// The shared paths below a folder, without those within another. `None` if the whole folder is shared.
-    pub(super) fn below(&self, root: &Path) -> Option<Vec<&Path>> {
-        let mut below: Vec<&Path> =
-            self.shared.iter().map(PathBuf::as_path).filter(|it| it.starts_with(root)).collect();
-        below.dedup_by(|later, earlier| later.starts_with(*earlier));
-        (below != [root]).then_some(below)
+        self.visible.shared.extend(place);
     }
 
     fn add_template(&mut self, template: &Template, created: &BTreeSet<PathBuf>) {
@@ -153,7 +139,7 @@ impl SharedPaths {
             return;
         };
         if place.is_dir() {
-            self.empty.insert(place.clone());
+            self.visible.empty.insert(place.clone());
         }
         self.hidden.insert(place, why_hidden);
     }
@@ -183,7 +169,7 @@ impl SharedPaths {
         for link in path.components().as_path().ancestors() {
             if let (Ok(target), Some(folder), Some(name)) =
                 (fs::read_link(link), link.parent(), link.file_name())
-                && self.links.insert(real(folder).join(name), target.clone()).is_none()
+                && self.visible.links.insert(real(folder).join(name), target.clone()).is_none()
             {
                 self.resolve(&folder.join(target));
             }
@@ -217,11 +203,6 @@ pub(super) fn note() -> Option<String> {
     Some(format!(
         "the nodes share the machine's `{root}`, which is the project; give the project a folder of its own"
     ))
-}
-
-/// The path without links, or as it is if it does not exist.
-pub(super) fn real(path: impl AsRef<Path>) -> PathBuf {
-    path.as_ref().canonicalize().unwrap_or_else(|_| path.as_ref().to_owned())
 }
 
 fn listing(mut items: Vec<String>) -> Option<String> {

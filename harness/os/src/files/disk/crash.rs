@@ -1,4 +1,4 @@
-//! Applies a crash to the model, and makes the real folder anew from it.
+//! Applies a crash to the model, and then to the real folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -77,6 +77,15 @@ impl Disk {
         self.learn_inodes()
     }
 
+    /// Changes only what differs between the model and the `real` folder. Nothing may have its files open.
+    pub(in crate::files) fn install_in_place(&mut self, real: &Tree) -> io::Result<()> {
+        match self.tree().write_over(real, &self.path) {
+            Ok(()) => self.learn_inodes(),
+            // A program may have protected a file or a folder from writes.
+            Err(_) => self.install(),
+        }
+    }
+
     fn learn_inodes(&mut self) -> io::Result<()> {
         self.by_inode.clear();
         let paths = self.paths();
@@ -97,6 +106,7 @@ impl Disk {
                 // A compared file stays so until its next sync, because its time of modification may be the real one.
                 regular.mapped = None;
                 regular.may_be_mapped = false;
+                regular.is_mapped_for_reading = false;
                 regular.is_synchronous = false;
             }
         }

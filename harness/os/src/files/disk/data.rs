@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use regatta_types::FileSystem;
 
-use super::{Disk, Origin, Regular, WHOLE};
+use super::{Disk, File, Origin, Regular, WHOLE};
 use crate::files::content::Content;
 use crate::files::names::FileId;
 use crate::files::pages::{PAGE, Pages};
@@ -41,6 +41,22 @@ impl Disk {
         }
         self.read_bytes += pages.pages.len() as u64 * PAGE;
         Ok(())
+    }
+
+    /// Notes a change that was seen, but whose effect only the kernel knows.
+    pub(in crate::files) fn has_changed(&mut self, id: FileId) -> io::Result<()> {
+        self.regular(id).into_iter().for_each(|regular| regular.is_compared = true);
+        Ok(())
+    }
+
+    /// The model is right, and each further write and mapping will be seen. So no sync has to read a file that is not mapped.
+    pub(in crate::files) fn trust_model(&mut self) {
+        for regular in self.files.values_mut().filter_map(File::regular_mut) {
+            regular.may_be_mapped = regular.mapped.is_some();
+            regular.is_compared = regular.may_be_mapped;
+            // A database fills its log with zeros to have room on a full disk, and the model has read those as a hole.
+            regular.reserved = regular.reserved.max(regular.content.visible().len);
+        }
     }
 
     /// Notes a change that was seen, at this time of the node.
@@ -89,6 +105,10 @@ impl Disk {
 
     pub(in crate::files) fn has_opened_synchronously(&mut self, id: FileId) {
         self.regular(id).into_iter().for_each(|regular| regular.is_synchronous = true);
+    }
+
+    pub(in crate::files) fn has_mapped_for_reading(&mut self, id: FileId) {
+        self.regular(id).into_iter().for_each(|regular| regular.is_mapped_for_reading = true);
     }
 
     pub(in crate::files) fn has_mapped(&mut self, id: FileId) -> io::Result<()> {

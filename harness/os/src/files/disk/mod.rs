@@ -5,7 +5,7 @@
 //! | `entries` | follows the names in the folders |
 //! | `data` | follows the bytes of the files, and syncs both |
 //! | `moves` | follows the files that arrive in the folder, or leave it |
-//! | `crash` | applies a crash to the model, and makes the real folder anew |
+//! | `crash` | applies a crash to the model, and then to the real folder |
 
 mod crash;
 mod data;
@@ -32,9 +32,9 @@ const ROOT: FileId = FileId(0);
 
 /// Identifies a file in the kernel, for as long as it has a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Inode {
-    device: u64,
-    pub(super) number: u64,
+pub(crate) struct Inode {
+    pub(crate) device: u64,
+    pub(crate) number: u64,
 }
 
 /// Also tells a file from an earlier one with its inode, where the file system knows their real times of birth.
@@ -86,6 +86,8 @@ struct Regular {
     is_compared: bool,
     /// Whether it may be mapped. A write to a mapping need not change the file's time.
     may_be_mapped: bool,
+    /// Whether a program has mapped it, even if it cannot write there. `msync` then syncs it too.
+    is_mapped_for_reading: bool,
     /// The last time of modification that the harness has given it.
     dated: Option<SystemTime>,
     /// Whether it was opened with `O_SYNC` or `O_DSYNC`, so that unseen writes may be durable.
@@ -97,7 +99,7 @@ struct Regular {
 }
 
 impl Inode {
-    pub(super) fn of(metadata: &Metadata) -> Self {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
         Self { device: metadata.dev(), number: metadata.ino() }
     }
 }
@@ -147,7 +149,8 @@ impl Disk {
 
     /// The file that may be mapped and has this number. On overlayfs and Btrfs, a mapping has another device than its file.
     pub(super) fn find_mapped(&self, number: u64) -> Option<Inode> {
-        let may_be_mapped = |file| self.files[file].regular().is_some_and(|regular| regular.is_compared);
+        let may_be_mapped =
+            |file| self.files[file].regular().is_some_and(|it| it.is_compared || it.is_mapped_for_reading);
         self.by_inode
             .iter()
             .find(|(inode, file)| inode.number == number && may_be_mapped(file))
@@ -184,6 +187,11 @@ impl Disk {
     /// Its files and folders, in an order that [`install`](Self::install) keeps.
     pub(super) fn identities(&self) -> Vec<Identity> {
         self.paths().iter().map(|(_, id)| self.files[id].identity()).collect()
+    }
+
+    /// The inodes of the files and folders that have a name.
+    pub(super) fn inodes(&self) -> BTreeMap<FileId, Inode> {
+        self.by_inode.iter().map(|(inode, id)| (*id, *inode)).collect()
     }
 
     pub(super) fn take_read_bytes(&mut self) -> u64 {

@@ -1,4 +1,4 @@
-//! Turns the number and the arguments of a system call into a [`Call`], and lets the model of the disk answer it.
+//! Reads the arguments of a system call from this process, and lets the model of the disk answer the [`Call`].
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_long, c_void};
 use std::os::unix::ffi::OsStrExt;
@@ -11,8 +11,10 @@ use rustix::io::Errno;
 
 use super::super::posix::{self, original};
 use super::super::redefine::Answer;
+use crate::files::decode::{Arguments, PARTS_MAX, SYS_RENAMEAT, Writing};
 use crate::files::{
-    Access, At, Call, Caller, Life, Reading, RecordLock, SlowSyncs, are_followed, cannot_see, have_folders,
+    Access, At, Call, Caller, Life, Pace, Reading, RecordLock, SlowSyncs, are_followed, cannot_see,
+    have_folders,
 };
 use crate::system::{SYSTEM, Simulated, is_simulated, real, start, threads};
 use crate::threads::Reason;
@@ -45,12 +47,19 @@ pub(super) const FOLLOWED: &[c_long] = &[
     libc::SYS_io_setup,
 ];
 
-/// The crate `libc` lacks it for Arm.
-const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
-/// The kernel refuses more parts in one write.
-const PARTS_MAX: c_long = 1024;
-/// `msync` refuses an address that is not the start of a page, and no page is smaller.
-const PAGE_BYTES_MIN: c_long = 4096;
+/// The arguments of a call of this process. A value is made only where its pointers are known to be right.
+struct OwnArguments;
+
+impl Arguments for OwnArguments {
+    fn descriptor(&self, number: c_long) -> Option<c_int> {
+        Some(number as c_int)
+    }
+
+    fn entry(&self, folder: c_long, path: c_long) -> Option<At<'_>> {
+        // SAFETY: as the maker of this value says.
+        unsafe { at(folder, path) }
+    }
+}
 
 /// Answers a system call if it concerns the real files of a simulated node. Missing arguments are zeros.
 ///
@@ -103,55 +112,26 @@ unsafe fn set_up_ring(number: c_long, arguments: [c_long; 6]) -> Result<isize, E
 /// # Safety
 /// As for [`answer`].
 unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
-    let [a, b, c, d, _, f] = arguments;
+    let [a, b, c, d, ..] = arguments;
     let descriptor = a as c_int;
     let parts: Vec<&[u8]>;
 
     // SAFETY: as the caller says.
     let call = unsafe {
-        match number {
-            libc::SYS_write | libc::SYS_pwrite64 => {
-                let offset = (number == libc::SYS_pwrite64).then_some(d as u64);
-                Call::Write { descriptor, offset, parts: &[list(b, c)?], flags: 0 }
+        match Writing::decode(number, arguments) {
+            Some(Writing { has_parts: false, offset, flags }) => {
+                Call::Write { descriptor, offset, parts: &[list(b, c)?], flags }
             }
-            libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 if c <= PARTS_MAX => {
+            Some(Writing { offset, flags, .. }) if c <= PARTS_MAX => {
                 let bytes = |part: &iovec| list(part.iov_base as c_long, part.iov_len as c_long);
                 parts = list(b, c)?.iter().map(bytes).collect::<Option<_>>()?;
-                // For `pwritev2`, -1 means the position of the descriptor.
-                let offset = u64::try_from(d).ok().filter(|_| number != libc::SYS_writev);
-                let flags = if number == libc::SYS_pwritev2 { flags_of_write(f as c_int) } else { 0 };
                 Call::Write { descriptor, offset, parts: &parts, flags }
             }
-            libc::SYS_ftruncate => Call::Truncate(descriptor),
-            libc::SYS_truncate => Call::TruncateAt(at(AT_FDCWD.into(), a)?),
-            libc::SYS_copy_file_range => Call::Other(c as c_int),
-            libc::SYS_utimensat if sets_modified(c) => Call::Touch {
+            None if number == libc::SYS_utimensat && sets_modified(c) => Call::Touch {
                 file: at(a, b).unwrap_or_else(|| At(descriptor, Path::new(""))),
                 follows_link: d as c_int & libc::AT_SYMLINK_NOFOLLOW == 0,
             },
-            // Other modes punch holes or move data. Those changes are found by comparing.
-            libc::SYS_fallocate if b as c_int & !libc::FALLOC_FL_KEEP_SIZE == 0 => {
-                Call::Allocate(descriptor, u64::try_from(c.checked_add(d)?).ok()?)
-            }
-
-            libc::SYS_fsync | libc::SYS_fdatasync => Call::Sync(descriptor),
-            libc::SYS_msync if c as c_int & libc::MS_SYNC != 0 && a % PAGE_BYTES_MIN == 0 => {
-                Call::SyncMemory(a as u64..(a as u64).checked_add(b as u64)?)
-            }
-            libc::SYS_sync | libc::SYS_syncfs => Call::SyncAll,
-            libc::SYS_mmap if d as c_int & (libc::MAP_SHARED | libc::MAP_ANONYMOUS) == libc::MAP_SHARED => {
-                Call::Map(arguments[4] as c_int)
-            }
-
-            libc::SYS_openat => Call::Open(at(a, b)?, c as c_int),
-            #[cfg(target_arch = "x86_64")]
-            libc::SYS_open => Call::Open(at(AT_FDCWD.into(), a)?, b as c_int),
-            libc::SYS_mkdirat => Call::Create(at(a, b)?),
-            libc::SYS_symlinkat => Call::Create(at(b, c)?),
-            libc::SYS_linkat => Call::Link(at(a, b)?, at(c, d)?),
-            SYS_RENAMEAT | libc::SYS_renameat2 => Call::Rename(at(a, b)?, at(c, d)?),
-            libc::SYS_unlinkat => Call::Remove(at(a, b)?),
-            _ => return None,
+            _ => Call::decode(number, arguments, &OwnArguments)?,
         }
     };
 
@@ -179,9 +159,8 @@ fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>
     let now = &wall_clock();
     let node = posix::simulated(|system| system.node()).flatten();
 
-    let slow_syncs = SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync };
-    let make =
-        |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, slow_syncs });
+    let pace = Pace::Sleeps(SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync });
+    let make = |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, pace });
     real(|| start::with(|start| make(Some(&start.life))).unwrap_or_else(|| make(None)))
 }
 
@@ -279,12 +258,6 @@ pub(super) unsafe fn perform(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) ->
         return Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO));
     }
     Ok(result as isize)
-}
-
-/// The flags of `pwritev2` as those of `open`.
-const fn flags_of_write(flags: c_int) -> c_int {
-    let append = if flags & libc::RWF_APPEND == 0 { 0 } else { libc::O_APPEND };
-    if flags & (libc::RWF_DSYNC | libc::RWF_SYNC) == 0 { append } else { append | libc::O_DSYNC }
 }
 
 /// `None` for what the kernel refuses.

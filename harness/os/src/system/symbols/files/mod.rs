@@ -4,7 +4,7 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `decode` | turns the number and the arguments of a system call into a [`Call`](crate::files::Call) |
+//! | `decode` | reads the arguments of a system call, and makes its [`Call`](crate::files::Call) |
 //! | `status` | answers `stat` with virtual times |
 //! | `trap` | catches the system calls that bypass glibc |
 

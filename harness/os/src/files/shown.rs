@@ -1,0 +1,125 @@
+//! The numbers of devices and inodes, and the times, that traced programs see in place of the host's.
+//!
+//! Numbers are given in the order in which a run meets the files. Two files have the same numbers only if they are the same
+//! file, and two devices stay two: MariaDB does not sync a log that seems to lie on the device of `/dev/shm`.
+//!
+//! Whether the host gives a new file the inode of a removed one differs between runs, and must not show.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use super::disk::Inode;
+use super::names::FileId;
+
+/// Linux gives such small numbers to file systems without a block device, so no program looks for one in `/sys`.
+const FIRST_DEVICE: u32 = 32;
+/// Lower numbers have a meaning on some file systems.
+const FIRST_INODE: u64 = 1_000;
+/// About 100 MiB. The tracer ends a run that meets more files.
+pub(crate) const SHOWN_MAX: usize = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Shown {
+    /// By the host's number.
+    devices: BTreeMap<u64, Device>,
+    devices_met: u32,
+    files: BTreeMap<Inode, ShownFile>,
+}
+
+#[derive(Debug)]
+struct Device {
+    minor: u32,
+    files_met: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ShownFile {
+    /// The minor number of its device.
+    pub(crate) device: u32,
+    pub(crate) number: u64,
+    /// When the run first met it.
+    pub(crate) born: SystemTime,
+    /// The time of its last change that was seen.
+    pub(crate) modified: SystemTime,
+    is_removed: bool,
+    is_unsynced: bool,
+    is_mapped: bool,
+}
+
+impl Shown {
+    /// The file that has this inode and so many names now.
+    pub(crate) fn file(&mut self, inode: Inode, links: u64, now: SystemTime) -> &mut ShownFile {
+        // A removed file that is still open has no name. So this is a new file with its inode.
+        if links > 0 && self.files.get(&inode).is_some_and(|file| file.is_removed) {
+            self.forget(inode);
+        }
+
+        self.files.entry(inode).or_insert_with(|| {
+            let device = self.devices.entry(inode.device).or_insert_with(|| {
+                self.devices_met += 1;
+                Device { minor: FIRST_DEVICE + self.devices_met, files_met: 0 }
+            });
+            device.files_met += 1;
+            ShownFile {
+                device: device.minor,
+                number: FIRST_INODE + device.files_met,
+                born: now,
+                modified: now,
+                is_removed: false,
+                is_unsynced: false,
+                is_mapped: false,
+            }
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.files.len()
+    }
+
+    /// A new file has this inode.
+    pub(crate) fn forget(&mut self, inode: Inode) {
+        self.files.remove(&inode);
+    }
+
+    /// A new file system has this number.
+    pub(crate) fn forget_device(&mut self, device: u64) {
+        if self.devices.remove(&device).is_some() {
+            self.files.retain(|inode, _| inode.device != device);
+        }
+    }
+
+    /// Whether a sync of this file may have something to write. That decides only its time, which is thus the same in a run
+    /// without a model.
+    pub(crate) fn is_unsynced(&self, inode: Inode) -> bool {
+        self.files.get(&inode).is_some_and(|file| !file.is_removed && (file.is_unsynced || file.is_mapped))
+    }
+
+    pub(crate) fn sync(&mut self, inode: Inode) {
+        self.files.entry(inode).and_modify(|file| file.is_unsynced = false);
+    }
+
+    pub(super) fn change(&mut self, inode: Inode, links: u64, time: SystemTime) {
+        let file = self.file(inode, links, time);
+        file.modified = time;
+        file.is_unsynced = true;
+    }
+
+    pub(super) fn map(&mut self, inode: Inode, now: SystemTime) {
+        self.file(inode, 0, now).is_mapped = true;
+    }
+
+    /// A file has lost its last name.
+    pub(super) fn remove(&mut self, inode: Inode, now: SystemTime) {
+        self.file(inode, 1, now).is_removed = true;
+    }
+
+    /// A crash has replaced the `old` files of a node with the `new` ones. A file that is among both keeps its number.
+    pub(super) fn pass_on(&mut self, old: &BTreeMap<FileId, Inode>, new: &BTreeMap<FileId, Inode>) {
+        let known: BTreeMap<FileId, ShownFile> =
+            old.iter().filter_map(|(id, inode)| Some((*id, self.files.remove(inode)?))).collect();
+        for (id, inode) in new {
+            self.forget(*inode);
+            self.files.extend(known.get(id).map(|file| (*inode, *file)));
+        }
+    }
+}

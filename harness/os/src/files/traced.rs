@@ -1,0 +1,240 @@
+//! The way into the model for traced programs.
+//!
+//! It differs from that of linked services in three ways. The tracer sees every write, so no file is compared on suspicion. It
+//! cannot wait within a call, so it gets the syncs back to complete them. And a killed program leaves nothing open.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::{self, Metadata};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use regatta_text::name_text;
+use regatta_types::{DiskFault, WriteMoment};
+use rustix::io::Errno;
+
+use super::calls::{Call, Caller};
+use super::disk::{Disk, Inode};
+use super::lookup::{Found, unfollowed};
+use super::mappings::Mapping;
+use super::nodes::Files;
+use super::shown::Shown;
+use super::syncs::{Pace, Syncing, Written};
+use super::times::{Effect, Subject};
+use super::writes::Waiting;
+
+/// So many paths that programs have named are remembered. Node.js tries some thousands for a large application.
+const NAMED_MAX: usize = 65_536;
+
+/// The thread of a program that makes a call.
+pub(crate) struct TracedCaller {
+    pub(crate) files: Arc<Files>,
+    pub(crate) node: String,
+    /// Its id on the host.
+    pub(crate) thread: i32,
+    /// The wall clock of its node.
+    pub(crate) now: SystemTime,
+    /// Whether the faults know of this call already, because it has waited for one of them.
+    pub(crate) is_announced: bool,
+}
+
+/// What has come of a call so far.
+pub(crate) struct Made {
+    pub(crate) result: Result<isize, Errno>,
+    /// What has to become durable before the call returns.
+    pub(crate) syncs: Vec<Syncing>,
+    /// A fault wants to strike at this moment of the call. With [`WriteMoment::During`], the call has not been made.
+    pub(crate) awaited: Option<WriteMoment>,
+}
+
+/// Collects the parts of [`Made`] during a call.
+pub(crate) struct Deferred {
+    pub(super) files: Arc<Files>,
+    pub(super) thread: i32,
+    pub(super) syncs: RefCell<Vec<Syncing>>,
+    is_announced: bool,
+    awaited: Cell<Option<WriteMoment>>,
+}
+
+/// What a run knows about the files of its programs.
+#[derive(Debug, Default)]
+pub(super) struct OfPrograms {
+    pub(super) shown: Shown,
+    /// As bytes, which compare much faster than paths.
+    named: BTreeSet<OsString>,
+    /// The note on the first write to a read-only path.
+    pub(super) refused: Option<String>,
+}
+
+impl TracedCaller {
+    /// Makes a call, for which `perform` asks the kernel. A write can be given a shorter length.
+    pub(crate) fn make(
+        &self,
+        call: &Call<'_>,
+        perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>,
+    ) -> Made {
+        let deferred = Deferred {
+            files: self.files.clone(),
+            thread: self.thread,
+            syncs: RefCell::default(),
+            is_announced: self.is_announced,
+            awaited: Cell::new(None),
+        };
+        let now = &|_| Some(self.now);
+        let caller =
+            Caller { node: Some(&self.node), life: None, now, perform, pace: Pace::Defers(&deferred) };
+
+        let result = unfollowed(|| {
+            let changed = call.changed_files();
+            let replaced = replaced_by(call);
+            let followed = self.files.are_followed.then(|| call.follow(&caller)).flatten();
+            let result = followed.unwrap_or_else(|| perform(None))?;
+
+            if let Some(file) = replaced.filter(|file| !has_stayed(call, file)) {
+                self.files.show(|shown| shown.remove(Inode::of(&file), self.now));
+            }
+            for (file, effect) in changed.into_iter().filter(|(_, effect)| *effect != Effect::Keeps) {
+                self.date(&file, effect, matches!(call, Call::Other(_)));
+            }
+            Ok(result)
+        });
+        Made { result, syncs: deferred.syncs.take(), awaited: deferred.awaited.get() }
+    }
+
+    /// The program maps a file so that it shares its changes. Returns whether a model has that file.
+    pub(crate) fn maps(&self, file: &Metadata, can_write: bool) -> bool {
+        if can_write {
+            self.files.show(|shown| shown.map(Inode::of(file), self.now));
+        }
+        let note = |disk: &mut Disk, id| {
+            disk.has_mapped_for_reading(id);
+            if can_write { disk.has_mapped(id) } else { Ok(()) }
+        };
+        unfollowed(|| Found::of(file)?.with(note)).is_some()
+    }
+
+    /// The program allows itself to write to what it has mapped at these addresses.
+    pub(crate) fn unprotects(&self, addresses: &Range<u64>) {
+        unfollowed(|| {
+            // The list is missing only if the process has ended.
+            for mapping in Mapping::of(self.thread).unwrap_or_default() {
+                if mapping.shared_bytes(addresses).is_some()
+                    && let Some(found) =
+                        Found::within(self.files.clone(), |_, disk| disk.find_mapped(mapping.inode))
+                {
+                    found.with(Disk::has_mapped);
+                    self.files.show(|shown| shown.map(found.inode, self.now));
+                }
+            }
+        });
+    }
+
+    pub(crate) fn has_full_disk(&self) -> bool {
+        self.files.writes.has(&self.node, DiskFault::DiskFull)
+    }
+
+    /// The program has got `EROFS` for this path, which it would not get in another world.
+    pub(crate) fn note_read_only(&self, path: &Path) {
+        self.files.lock().programs.refused.get_or_insert_with(|| {
+            format!(
+                "`{}` could not change `{}`, because the project and the files of this machine are read-only in `sim`; \
+                 write to `{{{{data}}}}` or `/tmp`, or list the path in `shared_paths`",
+                self.node,
+                name_text(path)
+            )
+        });
+    }
+
+    fn date(&self, file: &Subject, effect: Effect, must_compare: bool) {
+        let Ok(metadata) = file.metadata() else { return };
+        if must_compare && let Some(found) = Found::of(&metadata) {
+            found.with(Disk::has_changed);
+        }
+
+        let kept = metadata.modified().ok().filter(|time| !self.files.is_real(*time));
+        if kept.is_none() {
+            // If this fails, `stat` still shows the right time.
+            let _not_owned = file.set_time(&metadata, self.now);
+        }
+        self.files.show(|shown| {
+            if effect == Effect::Creates {
+                shown.forget(Inode::of(&metadata));
+            }
+            shown.change(Inode::of(&metadata), metadata.nlink(), kept.unwrap_or(self.now));
+        });
+    }
+}
+
+impl Deferred {
+    pub(super) fn announce(&self, written: &Written, moment: WriteMoment) -> Result<(), Errno> {
+        let is_before = moment == WriteMoment::During;
+        if (is_before && self.is_announced) || written.announce(moment, false) == Waiting::GoesOn {
+            return Ok(());
+        }
+        self.awaited.set(Some(moment));
+        if is_before { Err(Errno::AGAIN) } else { Ok(()) }
+    }
+}
+
+impl Files {
+    /// Only traced programs use this node's folder. So a crash changes the folder in place, and copies nothing.
+    pub fn keep_inodes(&self, node: &str) {
+        self.with(|state| {
+            if let Some(it) = state.nodes.get_mut(node).filter(|it| !it.keeps_inodes) {
+                it.keeps_inodes = true;
+                it.disk.iter_mut().for_each(Disk::trust_model);
+            }
+        });
+    }
+
+    /// Lets the harness change a node's folder, and then takes all of that folder as synced.
+    pub fn change_durably<T>(&self, node: &str, work: impl FnOnce() -> T) -> T {
+        let result = unfollowed(work);
+        self.with(|state| {
+            let Some(it) = state.nodes.get_mut(node) else { return };
+            let Some(disk) = &mut it.disk else { return };
+            match disk.sync_all() {
+                Ok(()) if it.keeps_inodes => disk.trust_model(),
+                Ok(()) => {}
+                Err(error) => state.give_up(node, &error),
+            }
+        });
+        result
+    }
+
+    /// The paths outside of their own data folders that programs have opened or asked about, as their machines see them.
+    /// `None` if there were too many.
+    pub fn named_paths(&self) -> Option<BTreeSet<PathBuf>> {
+        let state = self.lock();
+        (state.programs.named.len() < NAMED_MAX)
+            .then(|| state.programs.named.iter().map(PathBuf::from).collect())
+    }
+
+    pub(crate) fn note_named(&self, path: &Path) {
+        let named = &mut self.lock().programs.named;
+        if named.len() < NAMED_MAX {
+            named.insert(path.into());
+        }
+    }
+
+    /// Acts on what `stat` shows to programs.
+    pub(crate) fn show<T>(&self, act: impl FnOnce(&mut Shown) -> T) -> T {
+        act(&mut self.lock().programs.shown)
+    }
+}
+
+/// The file that may lose its last name by a call.
+fn replaced_by(call: &Call<'_>) -> Option<Metadata> {
+    let (Call::Remove(at) | Call::Rename(_, at)) = call else { return None };
+    fs::symlink_metadata(at.path()).ok().filter(|file| file.is_dir() || file.nlink() == 1)
+}
+
+/// A rename can exchange two files, or name the same file twice.
+fn has_stayed(call: &Call<'_>, file: &Metadata) -> bool {
+    let Call::Rename(from, _) = call else { return false };
+    fs::symlink_metadata(from.path()).is_ok_and(|it| Inode::of(&it) == Inode::of(file))
+}

@@ -1,0 +1,131 @@
+//! Prepares a node's own `/tmp` and `/run`, for each world in which a node has mounts of its own.
+//!
+//! Both folders lie in the run's folder. The shared paths are mounted into them, and then they are mounted over the machine's.
+//! Only the node sees those mounts, so the harness never removes a shared file with the run's folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+/// A node's own folder that keeps its files at a restart.
+pub const TMP: &str = "/tmp";
+/// A node's own folder that loses them.
+pub const RUN: &str = "/run";
+
+/// The usual mode of `/tmp`, which some programs check.
+const STICKY_FOR_ALL: u32 = 0o1777;
+const ONLY_THE_OWNER: u32 = 0o700;
+
+/// What the nodes see of the machine's `/tmp` and `/run`. No link lies on the way to any of these paths.
+#[derive(Debug, Clone, Default)]
+pub struct Visible {
+    /// The files and folders that all nodes see.
+    pub shared: BTreeSet<PathBuf>,
+    /// The links by which those were named, with their targets.
+    pub links: BTreeMap<PathBuf, PathBuf>,
+    /// The folders of which each node gets an empty one.
+    pub empty: BTreeSet<PathBuf>,
+}
+
+/// A node's own folder, ready to be mounted.
+#[derive(Debug)]
+pub struct OwnFolder {
+    /// The machine's folder that it replaces.
+    pub place: PathBuf,
+    /// Where it lies.
+    pub path: PathBuf,
+    /// Each shared path with its place below `path`, in the order in which they are mounted.
+    pub shared: Vec<(PathBuf, PathBuf)>,
+}
+
+impl Visible {
+    /// Makes both folders within `folder`, for one start of a node. Leaves out a folder that is shared as a whole.
+    pub fn prepare(&self, folder: &Path) -> io::Result<Vec<OwnFolder>> {
+        let tmp = folder.join("tmp");
+        fs::create_dir_all(&tmp)?;
+        fs::set_permissions(&tmp, Permissions::from_mode(STICKY_FOR_ALL))?;
+        let run = folder.join("run");
+        remove_tree(&run)?;
+        fs::create_dir(&run)?;
+        copy_outline(Path::new(RUN), &run)?;
+
+        let both = [self.replace(&real(TMP), &real(tmp))?, self.replace(&real(RUN), &real(run))?];
+        Ok(both.into_iter().flatten().collect())
+    }
+
+    /// Prepares the folder `own` for the place of `root`.
+    fn replace(&self, root: &Path, own: &Path) -> io::Result<Option<OwnFolder>> {
+        let Some(mut shared) = self.below(root).filter(|_| root.is_dir()) else { return Ok(None) };
+        let inside = |path: &Path| Some(own.join(path.strip_prefix(root).ok()?));
+        let create_parent = |path: &Path| path.parent().map_or(Ok(()), fs::create_dir_all);
+
+        self.empty.iter().filter_map(|folder| inside(folder)).try_for_each(fs::create_dir_all)?;
+        for (link, target) in &self.links {
+            if let Some(link) = inside(link).filter(|link| link.symlink_metadata().is_err()) {
+                create_parent(&link)?;
+                symlink(target, link)?;
+            }
+        }
+
+        // The path that holds `own` comes first. Later, its mount would bring a copy of each earlier mount with it.
+        shared.sort_by_key(|path| !own.starts_with(path));
+        let mut folder = OwnFolder { place: root.to_owned(), path: own.to_owned(), shared: Vec::new() };
+        for source in shared.into_iter().filter(|source| source.exists()) {
+            let target = inside(source).expect("it lies below the root");
+            if source.is_dir() {
+                fs::create_dir_all(&target)?;
+            } else if !target.exists() {
+                create_parent(&target)?;
+                File::create_new(&target)?;
+            }
+            folder.shared.push((source.to_owned(), target));
+        }
+        Ok(Some(folder))
+    }
+
+    /// The shared paths below a folder, without those within another. `None` if the whole folder is shared.
+    fn below(&self, root: &Path) -> Option<Vec<&Path>> {
+        let mut below: Vec<&Path> =
+            self.shared.iter().map(PathBuf::as_path).filter(|it| it.starts_with(root)).collect();
+        below.dedup_by(|later, earlier| later.starts_with(*earlier));
+        (below != [root]).then_some(below)
+    }
+}
+
+/// The path without links, or as it is if it does not exist.
+pub fn real(path: impl AsRef<Path>) -> PathBuf {
+    path.as_ref().canonicalize().unwrap_or_else(|_| path.as_ref().to_owned())
+}
+
+/// Removes a folder that programs have written to, if it exists.
+pub fn remove_tree(folder: &Path) -> io::Result<()> {
+    if folder.exists() && fs::remove_dir_all(folder).is_err() {
+        make_writable(folder)?;
+        fs::remove_dir_all(folder)?;
+    }
+    Ok(())
+}
+
+/// Some programs protect their folders from writes, as Go does with its modules.
+fn make_writable(folder: &Path) -> io::Result<()> {
+    fs::set_permissions(folder, Permissions::from_mode(ONLY_THE_OWNER))?;
+    let entries = fs::read_dir(folder)?.flatten();
+    let mut folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    folders.try_for_each(|entry| make_writable(&entry.path()))
+}
+
+/// Copies the links of a folder, and its folders without their content. Programs expect those that their packages have made,
+/// such as `/run/postgresql`.
+fn copy_outline(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(from).into_iter().flatten().flatten() {
+        let copy = to.join(entry.file_name());
+        if let Ok(target) = fs::read_link(entry.path()) {
+            symlink(target, copy)?;
+        } else if entry.path().is_dir() {
+            fs::create_dir(copy)?;
+        }
+    }
+    Ok(())
+}

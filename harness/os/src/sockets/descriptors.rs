@@ -34,7 +34,7 @@ pub(crate) enum Descriptor {
 
 /// Both ends have the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PipeId(u64);
+pub(crate) struct PipeId(pub(crate) u64);
 
 impl PipeId {
     /// All Unix sockets with an address share it, because only the kernel knows which two are connected. Pipes count from 1.
@@ -130,9 +130,13 @@ impl Descriptors {
         self.insert(number, Descriptor::Undecided(self.opened));
     }
 
-    pub(crate) fn insert_pipe(&mut self, ends: &[RawFd]) {
+    pub(crate) const fn next_pipe(&mut self) -> PipeId {
         self.opened += 1;
-        let id = PipeId(self.opened);
+        PipeId(self.opened)
+    }
+
+    pub(crate) fn insert_pipe(&mut self, ends: &[RawFd]) {
+        let id = self.next_pipe();
         ends.iter().for_each(|end| self.insert(*end, Descriptor::Pipe(id)));
         if ends.len() > 1 {
             self.unused_pipes.drain(..self.unused_pipes.len().saturating_sub(PIPES_OF_PROGRAM - 1));

@@ -1,6 +1,6 @@
 //! The names and addresses of the nodes, and which of them a packet goes to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 
@@ -23,6 +23,8 @@ pub struct Hosts {
     has_power: Vec<bool>,
     /// The hosts that have ever bound an address such as `127.0.0.1:7001` or `0.0.0.0:7001`, the latest last.
     local_ports: BTreeMap<(Protocol, SocketAddr), Vec<NodeIndex>>,
+    /// The hosts that keep such addresses to themselves.
+    isolated: BTreeSet<NodeIndex>,
     /// How many ports were chosen. All hosts share this count, so their choices seldom meet in `local_ports`.
     ports_chosen: usize,
 }
@@ -48,6 +50,11 @@ impl Hosts {
 
     pub fn set_power(&mut self, host: NodeIndex, has_power: bool) {
         self.has_power[host] = has_power;
+    }
+
+    /// Gives a host its own `localhost`, which neither leads to another host nor is reached from one.
+    pub fn isolate(&mut self, host: NodeIndex) {
+        self.isolated.insert(host);
     }
 
     fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
@@ -106,14 +113,22 @@ impl Hosts {
         if !self.is_local(to.ip()) {
             return self.at(to.ip()).ok_or(Errno::NETUNREACH);
         }
-        let hosts_at = |ip: IpAddr| self.local_ports.get(&(protocol, SocketAddr::new(ip, to.port())));
-        let exact = hosts_at(to.ip()).map(Vec::as_slice);
-        // If several hosts have a port on all of their addresses, each has its own.
-        let wildcards =
-            [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].into_iter().filter_map(hosts_at);
-        let only = || wildcards.map(Vec::as_slice).find(|all| all.len() == 1);
+        if is_bound_here || self.isolated.contains(&from) {
+            return Ok(from);
+        }
 
-        let others = exact.or_else(only).filter(|all| !is_bound_here && !all.contains(&from));
+        let hosts_at = |ip: IpAddr| {
+            let all = self.local_ports.get(&(protocol, SocketAddr::new(ip, to.port())))?.iter().copied();
+            Some(Vec::from_iter(all.filter(|host| !self.isolated.contains(host))))
+                .filter(|all| !all.is_empty())
+        };
+        let exact = hosts_at(to.ip());
+        // If several hosts have a port on all of their addresses, each has its own.
+        let mut wildcards =
+            [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].into_iter().filter_map(hosts_at);
+        let only = || wildcards.find(|all| all.len() == 1);
+
+        let others = exact.or_else(only).filter(|all| !all.contains(&from));
         Ok(others.and_then(|all| all.last().copied()).unwrap_or(from))
     }
 
@@ -143,3 +158,22 @@ impl Hosts {
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
 /// The default of `net.ipv4.ip_local_port_range`.
 pub(super) const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_localhost_of_an_isolated_host_is_its_own_in_both_directions() {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 80));
+        let [server, client, other] = [0, 1, 2];
+        for (isolated, reached) in [(other, server), (server, client), (client, client)] {
+            let mut hosts = Hosts::default();
+            ["server", "client", "other"].into_iter().for_each(|name| hosts.add(name));
+            hosts.isolate(isolated);
+            hosts.has_bound(server, Protocol::Tcp, address);
+
+            assert_eq!(hosts.route(client, Protocol::Tcp, address, false), Ok(reached));
+        }
+    }
+}

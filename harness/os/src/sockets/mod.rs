@@ -1,6 +1,6 @@
 //! A model of the sockets of Linux, for the services in a simulation. It makes no system call and reads no clock.
 //!
-//! `system` turns the calls of the C library into calls of [`Sockets`]. The simulation takes the packets and timers that follow
+//! `system` and `programs` turn the calls of a service into calls of [`Sockets`]. The simulation takes the packets and timers that follow
 //! from them, and hands each back at its time. The model belongs to the kernel of a node, so it goes on while the node is paused.
 //!
 //! | File | Its one job |
@@ -15,10 +15,13 @@
 //! | `chunks` | which of its reads and writes are short |
 //! | `udp` | the datagrams that wait in a socket |
 //! | `remarks` | what the report says about the network |
+//! | `abi` | addresses, options and events in the form of Linux |
 //! | `packet`, `options` | plain data |
 
 #![forbid(unsafe_code)]
 
+#[cfg(all(shared_glibc, not(regatta_portable)))]
+pub(crate) mod abi;
 mod chunks;
 mod congestion;
 mod descriptors;
@@ -43,7 +46,7 @@ pub use owners::losses;
 pub(crate) use packet::BUFFER_BYTES;
 pub use packet::{Body, Packet, SEGMENT_BYTES, TcpHeader};
 pub use pollers::{EventLoop, LOOK_EVERY, PollerId};
-pub(crate) use pollers::{Readiness, Registration};
+pub(crate) use pollers::{Registration, Source};
 pub use remarks::Remark;
 pub(crate) use stack::ReceiveMode;
 pub use stack::{Output, SocketId};
@@ -72,7 +75,7 @@ impl Sockets {
         self.descriptors.remove(number);
         match descriptor {
             Descriptor::Simulated(id) => {
-                self.pollers.deregister(id, number);
+                self.pollers.deregister(Source::Socket(id), number);
                 if is_last {
                     self.descriptors.inherited.remove(&id);
                     self.stack.close(id);
@@ -112,9 +115,15 @@ impl Sockets {
     /// Tells the event loops and the blocked threads which of their sockets have changed.
     pub fn notify(&mut self) {
         for socket in self.stack.changed.drain(..) {
-            self.pollers.notify(socket);
+            self.pollers.notify(Source::Socket(socket));
             self.threads.iter().for_each(|threads| _ = threads.wake(socket.key(), usize::MAX));
         }
+    }
+
+    /// The same for any source, but only for the event loops whose registration the change concerns.
+    pub(crate) fn notify_source(&mut self, source: Source, is_concerned: impl Fn(&Registration) -> bool) {
+        self.pollers.notify_if(source, is_concerned);
+        self.threads.iter().for_each(|threads| _ = threads.wake(source.key(), usize::MAX));
     }
 
     /// The same for a pipe that the kernel is about to change.

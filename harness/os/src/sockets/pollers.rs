@@ -37,6 +37,23 @@ pub(crate) struct Readiness {
     pub(crate) has_error: bool,
 }
 
+/// What an event loop can wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Socket(SocketId),
+    /// Anything else that a program has opened, such as a pipe or a timer.
+    Other(PipeId),
+}
+
+impl Source {
+    pub(crate) const fn key(self) -> Key {
+        match self {
+            Self::Socket(id) => id.key(),
+            Self::Other(id) => id.key(),
+        }
+    }
+}
+
 /// Numbers the event loops of a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PollerId(u64);
@@ -74,7 +91,9 @@ pub(crate) struct Registration {
 #[derive(Default)]
 pub struct Pollers {
     all: LiteMap<PollerId, Poller>,
-    registrations: BTreeMap<SocketId, Vec<Registration>>,
+    registrations: BTreeMap<Source, Vec<Registration>>,
+    /// The registrations with `EPOLLONESHOT` that have had their event.
+    disarmed: BTreeMap<Source, Vec<Registration>>,
     /// The pollers that the kernel tells about each pipe, with the descriptor that they have registered.
     of_pipes: LiteMap<PipeId, Vec<(PollerId, RawFd)>>,
     added: u64,
@@ -87,7 +106,7 @@ pub(crate) struct Poller {
     pub(crate) has_real_descriptors: bool,
     /// Whether threads wait for it. The simulation steps the runtime of any other poller.
     is_for_threads: bool,
-    changed: BTreeSet<SocketId>,
+    changed: BTreeSet<Source>,
 }
 
 impl Pollers {
@@ -122,26 +141,31 @@ impl Pollers {
         self.all.get_mut(&id)
     }
 
-    pub(crate) fn register(&mut self, socket: SocketId, registration: Registration) {
-        self.deregister_from(socket, registration.poller, registration.descriptor);
-        self.registrations.entry(socket).or_default().push(registration);
-        self.notify(socket);
+    pub(crate) fn register(&mut self, source: Source, registration: Registration) {
+        self.deregister_from(source, registration.poller, registration.descriptor);
+        let registrations = self.registrations.entry(source).or_default();
+        // A source may outlive any number of pollers.
+        registrations.retain(|other| self.all.contains_key(&other.poller));
+        registrations.push(registration);
+        self.notify(source);
     }
 
     /// Removes a descriptor from all pollers.
-    pub(super) fn deregister(&mut self, socket: SocketId, descriptor: RawFd) {
-        self.remove_registrations(socket, |it| it.descriptor == descriptor);
+    pub(super) fn deregister(&mut self, source: Source, descriptor: RawFd) {
+        self.remove_registrations(source, |it| it.descriptor == descriptor);
     }
 
-    pub(crate) fn deregister_from(&mut self, socket: SocketId, poller: PollerId, descriptor: RawFd) {
-        self.remove_registrations(socket, |it| (it.poller, it.descriptor) == (poller, descriptor));
+    pub(crate) fn deregister_from(&mut self, source: Source, poller: PollerId, descriptor: RawFd) {
+        self.remove_registrations(source, |it| (it.poller, it.descriptor) == (poller, descriptor));
     }
 
-    fn remove_registrations(&mut self, socket: SocketId, is_meant: impl Fn(&Registration) -> bool) {
-        let Some(registrations) = self.registrations.get_mut(&socket) else { return };
-        registrations.retain(|registration| !is_meant(registration));
-        if registrations.is_empty() {
-            self.registrations.remove(&socket);
+    pub(crate) fn remove_registrations(&mut self, source: Source, is_meant: impl Fn(&Registration) -> bool) {
+        for table in [&mut self.registrations, &mut self.disarmed] {
+            let Some(registrations) = table.get_mut(&source) else { continue };
+            registrations.retain(|registration| !is_meant(registration));
+            if registrations.is_empty() {
+                table.remove(&source);
+            }
         }
     }
 
@@ -167,34 +191,52 @@ impl Pollers {
     }
 
     /// The poller is to look at a socket again at its next call, as for a registration that is level-triggered.
-    pub(crate) fn keep_changed(&mut self, id: PollerId, socket: SocketId) {
-        self.all.entry(id).and_modify(|poller| _ = poller.changed.insert(socket));
+    pub(crate) fn keep_changed(&mut self, id: PollerId, source: Source) {
+        self.all.entry(id).and_modify(|poller| _ = poller.changed.insert(source));
     }
 
     pub(crate) fn is_registered(&self, socket: SocketId) -> bool {
-        self.registrations.contains_key(&socket)
+        self.registrations.contains_key(&Source::Socket(socket))
     }
 
-    pub(super) fn notify(&mut self, socket: SocketId) {
-        for registration in self.registrations.get(&socket).into_iter().flatten() {
+    /// All registrations of a source, also those that have had their one event.
+    pub(crate) fn registrations(&self, source: Source) -> impl Iterator<Item = &Registration> {
+        self.registrations.get(&source).into_iter().chain(self.disarmed.get(&source)).flatten()
+    }
+
+    /// The registration gives no event until it is made again.
+    pub(super) fn disarm(&mut self, source: Source, registration: Registration) {
+        self.deregister_from(source, registration.poller, registration.descriptor);
+        self.disarmed.entry(source).or_default().push(registration);
+    }
+
+    pub(super) fn notify(&mut self, source: Source) {
+        self.notify_if(source, |_| true);
+    }
+
+    /// Tells only the pollers whose registration the change concerns.
+    pub(super) fn notify_if(&mut self, source: Source, is_concerned: impl Fn(&Registration) -> bool) {
+        for registration in
+            self.registrations.get(&source).into_iter().flatten().filter(|it| is_concerned(it))
+        {
             if let Some(poller) = self.all.get_mut(&registration.poller) {
-                poller.changed.insert(socket);
+                poller.changed.insert(source);
                 poller.event_loop.wake();
             }
         }
     }
 
     /// Takes the changed sockets of a poller that fit into `count_max` events, each with its registration.
-    pub(crate) fn take_changed(&mut self, id: PollerId, count_max: usize) -> Vec<(SocketId, Registration)> {
+    pub(crate) fn take_changed(&mut self, id: PollerId, count_max: usize) -> Vec<(Source, Registration)> {
         let mut taken = Vec::new();
         let Some(poller) = self.all.get_mut(&id) else { return taken };
-        while let Some(&socket) = poller.changed.first() {
-            let registrations = self.registrations.get(&socket).map_or(&[][..], Vec::as_slice);
+        while let Some(&source) = poller.changed.first() {
+            let registrations = self.registrations.get(&source).map_or(&[][..], Vec::as_slice);
             if taken.len() + registrations.len() > count_max {
                 break;
             }
             poller.changed.pop_first();
-            taken.extend(registrations.iter().filter(|it| it.poller == id).map(|it| (socket, *it)));
+            taken.extend(registrations.iter().filter(|it| it.poller == id).map(|it| (source, *it)));
         }
         taken
     }

@@ -201,6 +201,21 @@ impl Stack {
         let socket = self.socket(id)?;
         let Role::Datagrams { datagrams, .. } = &mut socket.role else { return Err(Errno::OPNOTSUPP) };
         datagrams.peer = None;
+        self.restore_address(id)
+    }
+
+    /// A TCP socket resets what connections it has, and may then connect again.
+    pub(crate) fn abort(&mut self, id: SocketId) -> Result<(), Errno> {
+        self.change_stream(id, |stream, _| stream.connection.abort());
+        if matches!(std::mem::replace(&mut self.socket(id)?.role, Role::Unused), Role::Listener { .. }) {
+            self.reset_unaccepted(id);
+        }
+        self.restore_address(id)
+    }
+
+    /// Undoes what `connect` has chosen for the socket's own address.
+    fn restore_address(&mut self, id: SocketId) -> Result<(), Errno> {
+        let socket = self.socket(id)?;
         match socket.requested {
             Some(requested) if requested.port() != 0 => socket.local = Some(requested),
             _ => self.release_port(id),
@@ -286,14 +301,12 @@ impl Stack {
         bytes_max: usize,
         mode: ReceiveMode,
     ) -> Result<(Bytes, Option<SocketAddr>), Errno> {
-        let now_ns = self.now_ns;
         match &mut self.socket(id)?.role {
             Role::Unused | Role::Listener { .. } => Err(Errno::NOTCONN),
             Role::Stream(stream) => {
                 let data = stream.connection.peek(bytes_max)?;
                 if mode == ReceiveMode::Take {
-                    stream.connection.consume(now_ns, data.len());
-                    self.flush(id);
+                    self.consume(id, data.len())?;
                 }
                 Ok((data, None))
             }
@@ -308,6 +321,14 @@ impl Stack {
                 Ok((data, Some(from)))
             }
         }
+    }
+
+    /// Removes bytes of a stream that were peeked at.
+    pub(crate) fn consume(&mut self, id: SocketId, bytes: usize) -> Result<(), Errno> {
+        let now_ns = self.now_ns;
+        self.stream(id)?.connection.consume(now_ns, bytes);
+        self.flush(id);
+        Ok(())
     }
 
     pub(crate) fn shut_down(&mut self, id: SocketId, reads: bool, writes: bool) -> Result<(), Errno> {
@@ -341,6 +362,11 @@ impl Stack {
             Role::Stream(stream) => Ok(stream.connection.unread()),
             Role::Datagrams { datagrams, .. } => Ok(datagrams.first().map_or(0, |(_, data)| data.len())),
         }
+    }
+
+    /// What `SIOCOUTQ` returns: the bytes that were written and are not acknowledged.
+    pub(crate) fn unacknowledged(&mut self, id: SocketId) -> usize {
+        self.stream(id).map_or(0, |stream| stream.connection.unacknowledged())
     }
 
     pub(crate) fn linux_state(&mut self, id: SocketId) -> Result<LinuxState, Errno> {

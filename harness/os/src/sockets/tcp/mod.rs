@@ -175,6 +175,10 @@ impl Connection {
         self.sender.buffer.len() == BUFFER_BYTES
     }
 
+    pub(super) fn unacknowledged(&self) -> usize {
+        self.sender.buffer.len()
+    }
+
     pub(super) fn unread(&self) -> usize {
         self.receiver.buffer.len() - self.chunks.late_bytes()
     }
@@ -248,6 +252,15 @@ impl Connection {
                 self.sender.is_shut = true;
                 self.transmit(now_ns);
             }
+            State::Established | State::SynReceived => self.reset(None),
+        }
+    }
+
+    /// Ends it at once, while the program keeps its socket.
+    pub(super) fn abort(&mut self) {
+        match self.state {
+            State::Closed => {}
+            State::SynSent => self.end(None),
             State::Established | State::SynReceived => self.reset(None),
         }
     }

@@ -10,7 +10,8 @@ use rustix::net::{SocketAddrAny, SocketAddrUnix, getpeername, getsockname};
 
 use super::blocking::{Attempt, Blocked, retry};
 use super::{Answer, Call, checked, done, in_simulation};
-use crate::sockets::{Descriptor, PipeId, PollerId, Readiness, Registration};
+use crate::sockets::abi::events::{ALWAYS_REPORTED, bits};
+use crate::sockets::{Descriptor, PipeId, PollerId, Registration, Source};
 use crate::system::{Escape, threads};
 use crate::threads::Reason;
 
@@ -98,10 +99,10 @@ impl Call<'_> {
         done(socket.map(|socket| match event.filter(|_| operation != libc::EPOLL_CTL_DEL) {
             Some(epoll_event { events, u64: token }) => {
                 let registration = Registration { poller, descriptor: number, events, token };
-                self.sockets.pollers.register(socket, registration);
+                self.sockets.pollers.register(Source::Socket(socket), registration);
             }
             None => {
-                self.sockets.pollers.deregister_from(socket, poller, number);
+                self.sockets.pollers.deregister_from(Source::Socket(socket), poller, number);
                 self.sockets.stack.end_chunks(socket);
             }
         }))
@@ -128,10 +129,13 @@ impl Call<'_> {
         }
 
         let mut count = 0;
-        for (socket, registration) in changed {
+        for (source, registration) in changed {
+            let Source::Socket(socket) = source else {
+                unreachable!("a linked service registers only sockets")
+            };
             let ready = bits(self.sockets.stack.readiness(socket)) & (registration.events | ALWAYS_REPORTED);
             if count == count_max {
-                self.sockets.pollers.keep_changed(id, socket);
+                self.sockets.pollers.keep_changed(id, source);
             } else if ready != 0 {
                 // SAFETY: there is room for another event.
                 unsafe {
@@ -140,11 +144,7 @@ impl Call<'_> {
                         .write(epoll_event { events: ready, u64: registration.token });
                 };
                 count += 1;
-                if registration.events & libc::EPOLLONESHOT as u32 != 0 {
-                    self.sockets.pollers.deregister_from(socket, id, registration.descriptor);
-                } else if registration.events & libc::EPOLLET as u32 == 0 {
-                    self.sockets.pollers.keep_changed(id, socket);
-                }
+                self.sockets.pollers.has_reported(source, registration);
             }
         }
 
@@ -182,17 +182,3 @@ fn is_pair_of_sockets(number: c_int) -> bool {
         getsockname(it).is_ok_and(is_unnamed) && getpeername(it).ok().flatten().is_some_and(is_unnamed)
     })
 }
-
-pub(super) fn bits(readiness: Readiness) -> u32 {
-    let all = [
-        (readiness.is_readable, libc::EPOLLIN),
-        (readiness.is_writable, libc::EPOLLOUT),
-        (readiness.is_read_closed, libc::EPOLLRDHUP),
-        (readiness.is_closed, libc::EPOLLHUP),
-        (readiness.has_error, libc::EPOLLERR),
-    ];
-    all.into_iter().filter(|(is_set, _)| *is_set).fold(0, |bits, (_, bit)| bits | bit as u32)
-}
-
-/// See epoll_ctl(2).
-pub(super) const ALWAYS_REPORTED: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;

@@ -7,8 +7,8 @@ use libc::{fd_set, nfds_t, pollfd, timespec, timeval};
 use rustix::io::Errno;
 
 use super::blocking::{Attempt, Blocked, retry};
-use super::epoll::{ALWAYS_REPORTED, bits};
 use super::{Answer, Call, checked, in_simulation};
+use crate::sockets::abi::events::{ALWAYS_REPORTED, SELECT_EVENTS, bits};
 use crate::sockets::{Descriptor, PipeId};
 use crate::system::{Escape, threads};
 use crate::threads::Reason;
@@ -45,13 +45,6 @@ pub(super) fn select(count: c_int, sets: [Option<&mut fd_set>; 3], timeout: Opti
 
 /// The sets are those for reading, for writing and for exceptions.
 pub(super) fn pselect(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: Option<Duration>) -> Answer {
-    /// What each set asks for, and what answers it: see select(2).
-    const EVENTS: [(c_short, c_short); 3] = [
-        (libc::POLLIN, libc::POLLIN | libc::POLLHUP | libc::POLLERR),
-        (libc::POLLOUT, libc::POLLOUT | libc::POLLERR),
-        (libc::POLLPRI, libc::POLLPRI),
-    ];
-
     if !threads::is_member() || !(0..=libc::FD_SETSIZE as c_int).contains(&count) {
         return None;
     }
@@ -59,7 +52,10 @@ pub(super) fn pselect(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout:
         // SAFETY: the descriptor is within the set.
         let has =
             |set: &Option<&mut fd_set>| set.as_deref().is_some_and(|set| unsafe { libc::FD_ISSET(fd, set) });
-        sets.iter().zip(EVENTS).filter(|(set, _)| has(set)).fold(0, |events, (_, (asked, _))| events | asked)
+        sets.iter()
+            .zip(SELECT_EVENTS)
+            .filter(|(set, _)| has(set))
+            .fold(0, |events, (_, (asked, _))| events | asked)
     };
     let all = (0..count).map(|fd| pollfd { fd, events: events_of(fd), revents: 0 });
     let mut polled: Vec<pollfd> = all.filter(|polled| polled.events != 0).collect();
@@ -69,7 +65,7 @@ pub(super) fn pselect(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout:
             return Err(Errno::BADF);
         }
         let mut ready = 0;
-        for (set, (asked, answers)) in sets.iter_mut().zip(EVENTS) {
+        for (set, (asked, answers)) in sets.iter_mut().zip(SELECT_EVENTS) {
             for polled in polled.iter().filter(|polled| polled.events & asked != 0) {
                 match set {
                     // SAFETY: the descriptor is within the set.

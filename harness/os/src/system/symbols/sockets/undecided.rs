@@ -4,9 +4,9 @@ use std::ffi::c_int;
 
 use rustix::io::Errno;
 
-use super::addresses::encode;
 use super::duplicates::replace_in_kernel;
 use super::{Call, checked};
+use crate::sockets::abi::addresses::encode;
 use crate::sockets::{Descriptor, OptionCall, Protocol, SocketId, SocketKind, Step, Undecided};
 use crate::system::Escape;
 
@@ -128,9 +128,9 @@ fn do_steps(number: c_int, socket: &mut Undecided) {
             match step {
                 Step::Listen(backlog) => libc::listen(number, backlog),
                 Step::Bind(address) | Step::Connect(address) => {
-                    let (address, length) = encode(address, socket.kind.is_v6);
+                    let address = encode(address, socket.kind.is_v6);
                     let call = if matches!(step, Step::Bind(_)) { libc::bind } else { libc::connect };
-                    call(number, (&raw const address).cast(), length)
+                    call(number, address.as_ptr().cast(), address.len() as libc::socklen_t)
                 }
             }
         };

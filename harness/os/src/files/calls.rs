@@ -377,7 +377,7 @@ impl Caller<'_> {
 
 impl At<'_> {
     /// A path that needs no descriptor.
-    pub(super) fn path(self) -> PathBuf {
+    pub(crate) fn path(self) -> PathBuf {
         let Self(base, path) = self;
         if base == libc::AT_FDCWD { Path::new(".").join(path) } else { path_of(base).join(path) }
     }

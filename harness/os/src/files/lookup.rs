@@ -192,7 +192,7 @@ pub(super) fn all_runs() -> Vec<Arc<Files>> {
 }
 
 /// A link to the file of a descriptor, which works even if the file has no name.
-pub(crate) fn path_of(descriptor: RawFd) -> PathBuf {
+pub(super) fn path_of(descriptor: RawFd) -> PathBuf {
     format!("/proc/self/fd/{descriptor}").into()
 }
 

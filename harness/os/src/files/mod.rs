@@ -59,7 +59,7 @@ pub(crate) use calls::{At, Call, Caller};
 pub(crate) use disk::Inode;
 pub(crate) use life::Life;
 pub use life::has_failed_call;
-pub(crate) use lookup::{are_followed, cannot_see, have_folders, path_of, unfollowed};
+pub(crate) use lookup::{are_followed, cannot_see, have_folders, unfollowed};
 pub(crate) use mappings::Mapping;
 pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
 pub(crate) use record_locks::{Access, RecordLock};

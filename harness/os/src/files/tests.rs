@@ -195,3 +195,31 @@ fn a_file_keeps_its_path_when_a_folder_with_another_link_to_it_is_moved_away() {
     let inode = Inode::of(&fs::metadata(folder.root.path().join("n/data")).expect("it is there"));
     assert_eq!(folder.disk.name_of(folder.disk.find(inode).expect("it is known")), Path::new("data"));
 }
+
+#[test]
+fn a_folder_that_is_changed_in_place_equals_what_the_cut_has_left() {
+    let outline = |tree: Tree| {
+        let body = |body| if let Body::Regular(pages) = body { Some(bytes(&pages)) } else { None };
+        Vec::from_iter(tree.0.into_iter().map(|(path, item)| (path, body(item.body))))
+    };
+    for seed in 0..100 {
+        let mut folder = Folder::new();
+        let path = folder.root.path().join("n");
+        ["mkdir a", "ln data a/link"].into_iter().for_each(|it| folder.perform(it));
+        folder.disk.sync_all().expect("it is read");
+        fs::write(path.join("data"), vec![7; seed * 100]).expect("it is written");
+        for command in ["mv a b", "mkdir a", "mv data a/link", "mkdir data", "rm b/link"] {
+            folder.perform(command);
+        }
+
+        folder.disk.refresh().expect("it is read");
+        let before = folder.disk.tree();
+        folder.disk.cut_power(FileSystem::Posix, &mut Random::new(seed as u64));
+        folder.disk.tree().write_over(&before, &path).expect("it is changed");
+
+        let real = Disk::mount(&path).expect("it is read");
+        assert_eq!(outline(real.tree()), outline(folder.disk.tree()), "seed {seed}");
+        let files = |disk: &Disk| BTreeSet::from_iter(disk.tree().0.values().map(|item| item.id)).len();
+        assert_eq!(files(&real), files(&folder.disk), "seed {seed}: links stay links");
+    }
+}

@@ -4,7 +4,9 @@ from collections.abc import Callable
 from http.client import HTTPException
 
 
-def operation(f: str, value: int | None, perform: Callable[[int | None], int | None], key: str = "register") -> None:
+def operation(f: str, value: int | None, perform: Callable[[int | None], int | None], key: str = "register") -> bool:
+    """Returns whether the operation has succeeded."""
+
     def say(kind: str, value: int | None) -> None:
         shown = "nil" if value is None else value
         print(f'{{:process 0, :type :{kind}, :f :{f}, :key "{key}", :value {shown}}}', flush=True)
@@ -15,5 +17,6 @@ def operation(f: str, value: int | None, perform: Callable[[int | None], int | N
     except (OSError, HTTPException):
         # A write without an answer may still take effect.
         say("fail" if f == "read" else "info", value)
-    else:
-        say("ok", result)
+        return False
+    say("ok", result)
+    return True

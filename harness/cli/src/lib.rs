@@ -2,7 +2,7 @@
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
-//! `new` writes a service to start from, and `init` adds a suite to an existing crate. `node`, `attach` and `top` come from
+//! `new` writes a service to start from, and `init` adds a scenario to an existing project. `node`, `attach` and `top` come from
 //! [`regatta_console`], and `secret`, `ca` and `acl` from [`regatta_ctl`]. `compat` keeps the command lines of earlier releases working.
 //!
 //! A benchmark or a build script can call the command without starting a program:
@@ -104,7 +104,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             }
             Verb::Explore(verb) => {
                 let choice = cli.choice_with(Some(EXPLORE_PROFILE.to_owned()));
-                hand_over::to_suite(&choice, arguments, terminal).map(|()| verb.run(terminal))
+                hand_over::to_suite(&choice, arguments, terminal).map(|()| verb.run_without_suite(terminal))
             }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),

@@ -35,7 +35,7 @@ const JOBS_MAX: usize = 1024;
 const LIVE_EVERY: Duration = Duration::from_millis(500);
 
 /// Look for failures with new seeds and added faults, and shrink each to a scenario file.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Each seed adds a random subset of faults to each scenario, and ends with a calm phase. A step or an expectation that these \
 faults may keep from being met is no finding. A file runs in `sim`, or in real time if it is only for `namespace`. Ctrl-C ends with the report so far.")]
@@ -102,10 +102,29 @@ impl Explore {
         })
     }
 
+    /// Like [`run`](Self::run), in a project without a suite. If the files in its folder `scenarios` start programs, those
+    /// files are the default, because the generators of the command test only Regatta itself.
+    pub fn run_without_suite(&self, terminal: &mut Terminal<'_>) -> u8 {
+        let vocabulary = terminal.behaviours.vocabulary();
+        // A file with mistakes counts too, so that the search reports them.
+        let may_have_programs = |file: PathBuf| {
+            let cells = regatta_scenario::load(&file, &vocabulary).ok();
+            cells.is_none_or(|cells| cells.iter().any(|cell| cell.programs().next().is_some()))
+        };
+        let paths = vec![PathBuf::from("scenarios")];
+        if self.paths.is_empty()
+            && regatta_scenario::discover(&paths).into_iter().flatten().any(may_have_programs)
+        {
+            return Self { paths, ..self.clone() }.run(terminal);
+        }
+        self.run(terminal)
+    }
+
     fn explore(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         self.check_outputs()?;
         let options = self.options(terminal)?;
         let Selection { sources, deselected, wrong } = self.select(terminal)?;
+        terminal.build_programs(sources.iter().filter_map(Source::written))?;
         let plan = self.plan();
         let root = self.report.clone().unwrap_or_else(folder::root);
         let keeping = Keeping { root, shrinks: !self.no_shrink, jobs: plan.jobs };

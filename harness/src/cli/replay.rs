@@ -74,6 +74,7 @@ impl Replay {
             // The prompt must not be overwritten.
             terminal.out.live = false;
         }
+        terminal.build_programs([&scenario])?;
         let (file, seed) = (&then.file, then.seed);
         let finding = then.findings.first().map_or("nothing", |finding| &finding.what);
         writeln!(

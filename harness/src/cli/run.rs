@@ -11,7 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use clap::Args;
 use regatta_scenario::document::FORMAT;
 use regatta_scenario::document::{Deselected, Outcome, WrongFile};
-use regatta_scenario::{BuildCommand, Scenario, World};
+use regatta_scenario::{Scenario, World};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural};
 
@@ -181,7 +181,7 @@ impl Run {
         self.set_breakpoint(&selected, &mut options).map_err(Failure::usage)?;
         // The tool that gives the turns has built the programs. A build now would disturb the runs that wait for theirs.
         if !self.in_turns {
-            build_programs(&selected, terminal)?;
+            terminal.build_programs(selected.iter().map(|(scenario, _)| &**scenario))?;
         }
         let jobs = self.jobs(&selected);
         let live = self
@@ -381,12 +381,4 @@ impl Run {
         }
         Ok(())
     }
-}
-
-fn build_programs(selected: &[(Arc<Scenario>, World)], terminal: &mut Terminal<'_>) -> Result<(), Failure> {
-    for build in BuildCommand::all(selected.iter().map(|(scenario, _)| &**scenario)) {
-        writeln!(terminal.err, "building: {build}");
-        build.check(build.command(&files::project()).status()).map_err(Failure::usage)?;
-    }
-    Ok(())
 }

@@ -72,6 +72,7 @@ impl Shrink {
             options.plant(bug).map_err(Failure::usage)?;
             again.push_str(&format!(" --plant {bug}"));
         }
+        terminal.build_programs([&scenario])?;
         let runs_max = self.runs.unwrap_or_else(|| shrink::runs_default(&scenario)).max(2);
         let scenario = Arc::new(scenario);
         let (err, mut best) = (&mut terminal.err, None);

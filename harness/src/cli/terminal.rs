@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use regatta_node::behaviour::Behaviours;
 use regatta_scenario::diagnostic::Diagnostics;
+use regatta_scenario::{BuildCommand, Scenario};
 pub(super) use regatta_text::plural;
 use regatta_text::{exit, files, name_text};
 
@@ -38,6 +39,18 @@ impl Terminal<'_> {
     pub fn mistakes(&mut self, mistakes: &Diagnostics) {
         let text = mistakes.render(self.err.colour);
         self.err.write_raw(&format!("{text}\n\n"));
+    }
+
+    /// Runs the `build` commands of these scenarios.
+    pub(super) fn build_programs<'s>(
+        &mut self,
+        scenarios: impl IntoIterator<Item = &'s Scenario>,
+    ) -> Result<(), Failure> {
+        for build in BuildCommand::all(scenarios) {
+            writeln!(self.err, "building: {build}");
+            build.check(build.command(&files::project()).status()).map_err(Failure::usage)?;
+        }
+        Ok(())
     }
 
     /// The options of a run that ends when the command is interrupted.

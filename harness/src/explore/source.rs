@@ -135,6 +135,12 @@ impl Source {
         }
     }
 
+    /// The scenario as it is written, if it is a file.
+    pub(crate) fn written(&self) -> Option<&Scenario> {
+        let Kind::File { scenario, .. } = &self.kind else { return None };
+        Some(scenario)
+    }
+
     /// The file and its rehearsal, if it is a file that has had one.
     pub(super) fn rehearsed(&self) -> Option<(&Scenario, &Rehearsal)> {
         let Kind::File { scenario, rehearsal, .. } = &self.kind else { return None };

@@ -1,10 +1,11 @@
-//! `regatta init`: adds the suite and the scenario in `template-init` to an existing crate.
+//! `regatta init`: adds the suite and the scenario in `template-init` to an existing crate, or only a scenario for a program.
 //!
 //! It works out all changes before it makes the first, so a refusal changes nothing. It adds only what the crate lacks, so a
 //! second run changes nothing either.
 
 // | File | Job |
 // |---|---|
+// | `program` | writes the scenario for a command or a binary |
 // | `package` | asks Cargo about the crate |
 // | `manifest` | adds lines to `Cargo.toml` |
 // | `split` | turns `main.rs` into a library and a small program |
@@ -14,6 +15,7 @@
 mod changes;
 mod manifest;
 mod package;
+mod program;
 mod split;
 mod versions;
 
@@ -29,10 +31,11 @@ use regatta_text::{exit, indented, name_text, plural};
 use self::changes::Change;
 use self::manifest::Manifest;
 use self::package::Package;
+use self::program::ProgramArgs;
 use self::versions::Locked;
 use crate::source::{SourceArgs, toml_string};
 
-/// Add a test suite and a first scenario to the crate in this folder.
+/// Add a first scenario to this project: for any program, or with a test suite for the crate in this folder.
 #[derive(Debug, Args)]
 #[command(args = regatta_console::verb::without_suite_options())]
 #[command(
@@ -46,6 +49,8 @@ pub(super) struct InitArgs {
     split_main: bool,
     #[command(flatten)]
     source: SourceArgs,
+    #[command(flatten)]
+    program: ProgramArgs,
 }
 
 /// What `init` is going to do, and what it leaves to the user.
@@ -58,6 +63,10 @@ struct Plan {
 
 impl InitArgs {
     pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> u8 {
+        if let Some(code) = self.program.run(terminal) {
+            return code;
+        }
+
         let planned = Package::around_here().and_then(|package| Ok((self.plan(&package, choice)?, package)));
         let (plan, package) = match planned {
             Ok(planned) => planned,
@@ -189,15 +198,19 @@ impl Plan {
             None => {}
         }
 
-        // `explore` looks for `scenarios` in the current folder.
-        let is_here = std::env::current_dir().is_ok_and(|here| here == package.folder());
-        let place = if is_here { String::new() } else { format!(" in {}", name_text(package.folder())) };
+        let place = place_of(package.folder());
         let explore = format!("Run `regatta explore`{place}. Its first build takes some minutes.");
         writeln!(terminal.out, "\nNext:");
         for (number, step) in (1..).zip(self.steps.iter().chain([&explore])) {
             writeln!(terminal.out, "{number}. {}", step.replace('\n', "\n   "));
         }
     }
+}
+
+/// Says where to run a verb, unless that is here. The verbs look for `scenarios` in the current folder.
+fn place_of(folder: &Path) -> String {
+    let is_here = std::env::current_dir().is_ok_and(|here| here == folder);
+    if is_here { String::new() } else { format!(" in {}", name_text(folder)) }
 }
 
 /// The name of the suite's test target.
@@ -231,7 +244,8 @@ const SCENARIO: &str = include_str!("../../template-init/scenarios/http/visits.t
 
 const NO_LIBRARY_STEP: &str = "\
 A test can call only a library, and this crate has none. Run `regatta init --split-main`, which moves
-src/main.rs to src/lib.rs and renames `main` to `run`. Or write a library with a `pub async fn run()` yourself.";
+src/main.rs to src/lib.rs and renames `main` to `run`. Or write a library with a `pub async fn run()` yourself.
+To test the binary as it is, without a suite, use `regatta init --bin --port N` instead.";
 const SPLIT_STEP: &str = "\
 Your `main` is now `run` in src/lib.rs, and a test calls it again after each crash. If it sets up logging
 or reads the command line, move those lines back to src/main.rs.";

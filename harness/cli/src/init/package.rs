@@ -19,6 +19,7 @@ pub(super) struct Package {
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
     targets: Vec<Target>,
+    default_run: Option<String>,
     metadata: Value,
 }
 
@@ -43,15 +44,17 @@ struct Target {
     name: String,
     kind: Vec<String>,
     src_path: PathBuf,
+    #[serde(default, rename = "required-features")]
+    required_features: Vec<String>,
 }
 
 impl Package {
     pub(super) fn around_here() -> Result<Self, String> {
         let here = std::env::current_dir().map_err(|error| format!("the current folder is gone: {error}"))?;
         if !here.ancestors().any(|folder| folder.join("Cargo.toml").is_file()) {
-            return Err(
-                "this folder is in no crate; change to one, or start one with `regatta new`".to_owned()
-            );
+            return Err("this folder is in no crate; change to one, or start one with `regatta new`\n\
+                 To test a program in any language, run `regatta init --port N -- COMMAND`."
+                .to_owned());
         }
 
         // With `--no-deps`, Cargo neither uses the network nor writes `Cargo.lock`.
@@ -88,6 +91,26 @@ impl Package {
     pub(super) fn library(&self) -> Option<&str> {
         let library = self.targets.iter().find(|target| target.is_any_of(&["lib", "rlib", "dylib"]))?;
         Some(&library.name)
+    }
+
+    /// The binary with this name, or else the one that `cargo run` starts. Also returns the features that it needs.
+    pub(super) fn binary(&self, name: Option<&str>) -> Result<(&str, &[String]), String> {
+        let name = name.or(self.default_run.as_deref());
+        let all = || self.targets.iter().filter(|target| target.is_any_of(&["bin"]));
+        let mut fitting = all().filter(|target| name.is_none_or(|name| name == target.name));
+        if let (Some(only), None) = (fitting.next(), fitting.next()) {
+            return Ok((&only.name, &only.required_features));
+        }
+
+        let names: Vec<&str> = all().map(|target| target.name.as_str()).collect();
+        Err(if names.is_empty() {
+            format!(
+                "`{}` has no binary; `regatta init` without options adds a suite for a library",
+                self.name
+            )
+        } else {
+            format!("--bin must name a binary of `{}`: {}", self.name, names.join(", "))
+        })
     }
 
     /// The name that a new `src/lib.rs` would have.
@@ -142,7 +165,7 @@ impl Target {
 }
 
 /// The way from a folder to a path, which still holds when both are checked out elsewhere. Both are absolute.
-fn relative(path: &Path, from: &Path) -> PathBuf {
+pub(super) fn relative(path: &Path, from: &Path) -> PathBuf {
     let shared = path.iter().zip(from).take_while(|(one, other)| one == other).count();
     from.iter().skip(shared).map(|_| "..".as_ref()).chain(path.iter().skip(shared)).collect()
 }

@@ -21,6 +21,7 @@ mod forget;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod gate_programs;
 mod init;
+mod init_program;
 mod init_versions;
 mod linear;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]

@@ -65,10 +65,12 @@ impl Source {
         // Where such a run would be unsupported, only a flag asks for it, and gets that verdict.
         let has_disks = system::HAS_SOCKETS && scenario.searched_in() == World::Sim;
         let is_asked_for = |family: &FaultFamily| families.contains(family);
+        let has_commands = FaultFamily::Command.is_among(families) && !scenario.command_faults.is_empty();
         let mut families = FaultFamily::expand(families, if has_disks { &scenario.disk_faults } else { &[] });
         if scenario.programs().next().is_some() {
             families.retain(|family| is_asked_for(family) || !NOT_FOR_PROGRAMS.contains(family));
         }
+        families.extend(has_commands.then_some(FaultFamily::Command));
         let snapshots = Mutex::new(snapshots_of(&scenario));
         Self {
             name,

@@ -69,6 +69,9 @@ impl Reach<'_> {
                 (named.is_some_and(is_service) || !has_mailboxes()).then(|| no_mailbox(variable))
             }
             _ => fields.iter().map(String::as_str).find_map(|field| {
+                if field == "restarts" && self.scenario.programs().all(|(_, it)| it.restart.is_none()) {
+                    return Some("`restarts` cannot reach any process: no program has `restart`".to_owned());
+                }
                 if OF_CONNECTIONS.contains(&field) && !has_cluster() {
                     return Some(format!(
                         "`{field}` cannot reach a service: no node is in a Regatta cluster"
@@ -121,6 +124,7 @@ impl Reach<'_> {
             // These act on the whole machine, in each world that has them.
             NodeFault::Pause
             | NodeFault::Crash
+            | NodeFault::Command { .. }
             | NodeFault::PowerCut
             | NodeFault::DiskFull { .. }
             | NodeFault::SyncError { .. }

@@ -6,6 +6,8 @@ mod attach;
 mod c_library;
 mod ca;
 mod check;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod command_faults;
 mod conditions;
 mod console;
 mod container;
@@ -38,6 +40,8 @@ mod profiles;
 mod programs;
 mod project;
 mod prompt;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod restarts;
 mod results;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod run_steps;

@@ -126,6 +126,7 @@ fn node(described: &Node, build: Build, view: Option<&NodeView>, label: &dyn Fn(
         ("view", text(&shown.view)),
         ("nodes_down", number(counted.nodes_down)),
         ("connections_down", number(counted.connections_down)),
+        ("restarts", number(counted.restarts.map_or(0, u64::from))),
         ("memory_kib", number(counted.memory_kib)),
         ("connections", texts(&shown.connections)),
         ("names_count", number(shown.names_count)),

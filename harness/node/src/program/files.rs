@@ -23,6 +23,10 @@ pub enum CommandOf {
     Step(usize),
     /// An expectation `run`.
     Expectation(usize),
+    /// The `command` of an entry of `[command_faults]`.
+    Fault(usize),
+    /// Its `undo`.
+    Undo(usize),
 }
 
 /// Keeps both outputs of one attempt of a command.
@@ -79,6 +83,8 @@ impl CommandOf {
         match self {
             Self::Step(index) => format!("output-step-{}-{node}.txt", index + 1),
             Self::Expectation(index) => format!("output-expect-{}-{node}.txt", index + 1),
+            Self::Fault(index) => format!("output-fault-{}-{node}.txt", index + 1),
+            Self::Undo(index) => format!("output-undo-{}-{node}.txt", index + 1),
         }
     }
 }

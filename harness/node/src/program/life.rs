@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
@@ -22,6 +22,7 @@ use super::history::PrintedHistory;
 use super::machine::{Group, Stdout};
 use super::output::LastLines;
 use super::probe::{NoAnswer, ask, ask_until};
+use super::restart::{self, Restarting};
 use crate::behaviour::{Inbox, Setup};
 use crate::history::SERVICE_FAILED;
 
@@ -48,12 +49,15 @@ pub(crate) struct Probing {
     pub(crate) time_factor: u32,
 }
 
-/// One start of a program.
+/// A program on one start of its node.
 pub(super) struct Started {
     program: Arc<Program>,
     probing: Probing,
     setup: Setup,
-    pub(super) group: Arc<dyn Group>,
+    /// That of its latest start.
+    group: Mutex<Arc<dyn Group>>,
+    restarts: AtomicU64,
+    awaits_restart: AtomicBool,
     pub(super) history: Option<Arc<PrintedHistory>>,
     last_lines: LastLines,
     is_paused: AtomicBool,
@@ -73,6 +77,18 @@ pub(super) enum End {
     Failed(String),
 }
 
+/// How a child has ended, unless that is a failure.
+enum Exit {
+    Clean,
+    /// The status of its shutdown looks like an error, and the file does not decide.
+    Unclean(ExitStatus),
+    /// It has ended by itself, and is started again after a pause.
+    Restart {
+        status: ExitStatus,
+        after: Duration,
+    },
+}
+
 /// Belongs to the process that stands for a program, and kills the program if that process ends first.
 struct Running {
     started: Arc<Started>,
@@ -81,12 +97,11 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let Started { program, setup, group, end, .. } = &*self.started;
+        let end = &self.started.end;
         if end.borrow().is_some() {
             return;
         }
-        group.kill();
-        program.states.iter().for_each(|(state, _)| setup.report_state(state, false));
+        self.started.clean_up();
         end.send_replace(Some(End::Killed));
     }
 }
@@ -113,7 +128,9 @@ impl Started {
             program,
             probing,
             setup,
-            group: child.group.clone(),
+            group: Mutex::new(child.group.clone()),
+            restarts: AtomicU64::new(0),
+            awaits_restart: AtomicBool::new(false),
             history,
             last_lines,
             is_paused: AtomicBool::new(false),
@@ -131,10 +148,18 @@ impl Started {
         Ok((process.pid(), started))
     }
 
+    pub(super) fn group(&self) -> Arc<dyn Group> {
+        self.group.lock().clone()
+    }
+
+    pub(super) fn restarts(&self) -> u64 {
+        self.restarts.load(Relaxed)
+    }
+
     pub(super) fn pause(&self, paused: bool) {
         let was_paused = self.is_paused.swap(paused, Relaxed);
         if paused || was_paused {
-            self.group.pause(paused);
+            self.group().pause(paused);
         }
     }
 
@@ -144,6 +169,7 @@ impl Started {
 
     pub(super) fn is_ready(&self) -> bool {
         match *self.end.borrow() {
+            None if self.awaits_restart.load(Relaxed) => false,
             None => !self.is_paused() && (self.program.ready.is_none() || self.ready_at.lock().is_some()),
             // A node does not need its clients.
             Some(End::Orderly) => self.program.prints_history,
@@ -157,16 +183,7 @@ impl Started {
     }
 
     async fn run(&self, child: &mut Child, stopping: impl Future<Output = ()>) {
-        let mut output = pin!(child.output().then(|()| pending::<()>()));
-        let end = tokio::select! {
-            biased;
-            end = self.until_end(child, stopping) => end,
-            why = self.observe() => Err(why),
-            () = &mut output => unreachable!("it is pending"),
-        };
-        let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
-
-        let end = match end {
+        let end = match self.supervise(child, stopping).await {
             Ok(None) => End::Orderly,
             Ok(Some(status)) => {
                 let unclean = format!("`{}` has ended its shutdown with {status}", self.setup.label);
@@ -187,21 +204,84 @@ impl Started {
     ///
     /// # Errors
     /// How the program has failed.
-    async fn until_end(
+    async fn supervise(
         &self,
         child: &mut Child,
         stopping: impl Future<Output = ()>,
     ) -> Result<Option<ExitStatus>, String> {
+        let mut stopping = pin!(stopping);
+        loop {
+            let started = self.setup.shared.recorder.now();
+            let (status, after) = match self.follow(child, &mut stopping).await? {
+                Exit::Clean => return Ok(None),
+                Exit::Unclean(status) => return Ok(Some(status)),
+                Exit::Restart { status, after } => (status, after),
+            };
+
+            let end = self.last_lines.below(format!("`{}` has ended with {status}", child.name));
+            self.setup.record(Restarting::KIND, &Restarting { started, end });
+            tokio::select! {
+                biased;
+                () = &mut stopping => return Ok(None),
+                next = self.start_again(after) => *child = next?,
+            }
+        }
+    }
+
+    async fn start_again(&self, after: Duration) -> Result<Child, String> {
+        self.clean_up();
+        self.restarts.fetch_add(1, Relaxed);
+        self.awaits_restart.store(true, Relaxed);
+        self.setup.shared.touch();
+        sleep(after).await;
+        while self.is_paused() {
+            sleep(LOOK_EVERY).await;
+        }
+
+        self.last_lines.clear();
+        let log = || self.last_lines.logging(&self.setup);
+        let child = Child::start(&self.program.command, Stdout::Lines(log()), log(), &self.setup)?;
+        *self.group.lock() = child.group.clone();
+        self.awaits_restart.store(false, Relaxed);
+        self.setup.shared.touch();
+        Ok(child)
+    }
+
+    /// Kills what is left of its latest start, and forgets what the probes have said.
+    fn clean_up(&self) {
+        self.group().kill();
+        *self.ready_at.lock() = None;
+        self.program.states.iter().for_each(|(state, _)| self.setup.report_state(state, false));
+    }
+
+    /// Reads the output of one start and probes it, until it has ended.
+    async fn follow(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<Exit, String> {
+        let mut output = pin!(child.output().then(|()| pending::<()>()));
+        let exit = tokio::select! {
+            biased;
+            exit = self.until_end(child, stopping) => exit,
+            why = self.observe() => Err(why),
+            () = &mut output => unreachable!("it is pending"),
+        };
+        let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
+        exit
+    }
+
+    async fn until_end(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<Exit, String> {
         tokio::select! {
             biased;
-            end = self.end_by_itself(child) => end.map(|()| None),
+            end = self.end_by_itself(child) => end,
             () = stopping => self.stop(child).await,
             () = self.clients_rest() => self.stop(child).await,
         }
     }
 
-    async fn end_by_itself(&self, child: &mut Child) -> Result<(), String> {
+    async fn end_by_itself(&self, child: &mut Child) -> Result<Exit, String> {
         let status = child.exit().await?;
+        if let Some(restart) = restart::after(status, &self.program) {
+            return Ok(Exit::Restart { status, after: restart.after });
+        }
+
         let name = &child.name;
         match &self.history {
             _ if !status.success() => Err(format!("`{name}` has ended with {status}")),
@@ -209,7 +289,7 @@ impl Started {
                 group_has_ended(&*child.group).await;
                 child.group.drain();
                 history.finish();
-                Ok(())
+                Ok(Exit::Clean)
             }
             None => Err(format!(
                 "`{name}` has ended by itself; if it goes into the background, keep it from doing so"
@@ -217,7 +297,7 @@ impl Started {
         }
     }
 
-    async fn stop(&self, child: &mut Child) -> Result<Option<ExitStatus>, String> {
+    async fn stop(&self, child: &mut Child) -> Result<Exit, String> {
         let signal = match self.program.stop_signal {
             StopSignal::Terminate => Signal::TERM,
             StopSignal::Interrupt => Signal::INT,
@@ -243,7 +323,7 @@ impl Started {
         group_has_ended(&*child.group).await;
         // Programs report a clean shutdown with all sorts of codes, so another code is no failure by itself.
         let is_clean = is_listed || code == 0 || code == SIGNALLED + signal.as_raw();
-        Ok((!is_clean).then_some(status))
+        Ok(if is_clean { Exit::Clean } else { Exit::Unclean(status) })
     }
 
     /// Follows the program's states and readiness. Returns only if a probe cannot be asked at all, with the reason.

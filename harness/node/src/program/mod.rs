@@ -8,12 +8,15 @@
 //! | `real` | does so for `namespace`; `world::sim::programs` does so for `sim` |
 //! | `child`, `output` | a command that runs, and its lines |
 //! | `probe` | asks a program whether it is ready, or in a state |
+//! | `fault` | runs the commands of a fault |
 //! | `history` | records the operations that a client prints |
 //! | `set_up` | writes a program's files, and runs its `setup` |
+//! | `restart` | which ends of a program lead to a restart |
 //! | `life` | a program from its start to its end |
 //! | `node` | all programs of the node, as steps and conditions address them |
 
 mod child;
+mod fault;
 mod files;
 mod history;
 mod life;
@@ -22,9 +25,11 @@ mod node;
 mod output;
 mod probe;
 mod real;
+mod restart;
 mod set_up;
 mod template;
 
+pub use fault::FaultAttempt;
 pub use files::{CommandFiles, CommandOf};
 pub(crate) use life::Probing;
 pub use life::UNCLEAN_STOP;
@@ -33,3 +38,4 @@ pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;
 pub(crate) use real::memory_kib;
+pub use restart::Restarting;

@@ -87,6 +87,10 @@ impl NodePrograms {
         ready == self.count && (is_runtime_ready || self.count > 0 && !self.is_in_cluster)
     }
 
+    pub(crate) fn restarts(&self) -> u64 {
+        self.started.lock().iter().map(|(_, started)| started.restarts()).sum()
+    }
+
     pub(crate) fn memory_kib(&self) -> u64 {
         if self.count == 0 {
             return 0;
@@ -105,9 +109,7 @@ impl NodePrograms {
 
     /// Stops all of them, until the result is dropped.
     pub(crate) fn freeze(&self) -> Frozen {
-        Frozen::new(
-            self.all().iter().filter(|started| started.is_paused()).map(|started| started.group.clone()),
-        )
+        Frozen::new(self.all().iter().filter(|started| started.is_paused()).map(|started| started.group()))
     }
 
     pub(crate) async fn clients_have_ended(&self) {
@@ -118,7 +120,7 @@ impl NodePrograms {
 
     /// Records what the clients have printed so far.
     pub(crate) fn drain(&self) {
-        self.started.lock().iter().for_each(|(_, started)| started.group.drain());
+        self.started.lock().iter().for_each(|(_, started)| started.group().drain());
     }
 
     fn all(&self) -> Vec<Arc<Started>> {

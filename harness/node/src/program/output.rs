@@ -77,6 +77,10 @@ impl LastLines {
         Lines::new(move |line| last.log(line, &setup))
     }
 
+    pub(super) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// A message, and below it the lines.
     pub(super) fn below(&self, message: String) -> String {
         self.0.lock().iter().fold(message, |text, line| text + "\n" + line)

@@ -46,7 +46,8 @@ pub enum NoAnswer {
 
 impl NoAnswer {
     /// The same kind of failure with another text.
-    fn reworded(self, change: impl FnOnce(String) -> String) -> Self {
+    #[must_use]
+    pub fn reworded(self, change: impl FnOnce(String) -> String) -> Self {
         match self {
             Self::Failed(why) => Self::Failed(change(why)),
             Self::Broken(why) => Self::Broken(change(why)),

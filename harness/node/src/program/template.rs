@@ -2,14 +2,11 @@
 
 use std::ffi::OsString;
 
-use regatta_scenario::model::{CommandLine, NodeFact, Piece, Template};
+use regatta_scenario::model::{CommandLine, NodeFact, PROGRAM_SEEDS, Piece, Template};
 use regatta_scenario::random::Random;
 
 use super::files::CommandFiles;
 use crate::behaviour::Setup;
-
-/// The seeds of programs are below this, so that they fit into an integer of any language.
-const SEEDS: u64 = 1 << 31;
 
 /// The text for the process of this setup.
 ///
@@ -45,7 +42,7 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
             }
             Piece::Seed => {
                 let purpose = format!("program {} {}", setup.label, setup.starts_before);
-                text.push(Random::apart(setup.seed, &purpose).below(SEEDS).to_string());
+                text.push(Random::apart(setup.seed, &purpose).below(PROGRAM_SEEDS).to_string());
             }
             Piece::Variable(name) => {
                 let missing = || format!("the file needs the environment variable `{name}`; set it");

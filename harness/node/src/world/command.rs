@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::error::NodeError;
 use crate::fault::network::Network;
+use crate::program::FaultAttempt;
 
 /// What a node is asked to do. The node's agent carries it out and replies `null` unless said
 /// otherwise.
@@ -27,6 +28,8 @@ pub enum NodeCommand {
     Run { step: usize, within: Duration },
     /// Run the command of the expectation with this index. Replies the end of its standard error, as a `Result<String, NoAnswer>`.
     RunExpected { expectation: usize, within: Duration },
+    /// Run a command of a fault. Replies a `Result<(), NoAnswer>`.
+    RunFault(FaultAttempt),
     /// Like [`Rest`](Self::Rest), and wait until the programs that are clients have ended.
     EndClients,
     /// Dial an address.

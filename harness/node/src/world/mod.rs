@@ -45,4 +45,4 @@ pub(crate) use view::ProcessView;
 pub use view::{LongCall, NodeView};
 pub use view_parts::{ViewParts, conditions};
 
-pub use crate::program::{CommandFiles, CommandOf, NoAnswer, UNCLEAN_STOP};
+pub use crate::program::{CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, UNCLEAN_STOP};

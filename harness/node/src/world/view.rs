@@ -1,6 +1,7 @@
 //! What one node shows of itself and the cluster at one moment.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use regatta::actor::ProcessInfo;
@@ -67,6 +68,9 @@ pub struct Counted {
     pub(crate) processes: Vec<ProcessView>,
     /// Resident memory of the node's OS process, and of its programs.
     pub(crate) memory_kib: u64,
+    /// How often its programs have ended to be restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restarts: Option<NonZeroU64>,
     /// The calls that its processes have waited for long.
     pub calls: Vec<LongCall>,
     /// The states that its service reports.
@@ -196,6 +200,7 @@ impl Counted {
             } else {
                 0
             },
+            restarts: NonZeroU64::new(programs.restarts()),
             calls: Vec::new(),
             states: BTreeSet::new(),
             has_received_signals: stats.signals_received > 0,

@@ -89,6 +89,7 @@ fn node() -> Shape {
         "handshakes_refused",
         "requests_denied",
         "messages_dropped",
+        "restarts",
     ];
     record("a node", fields, &numbers)
 }

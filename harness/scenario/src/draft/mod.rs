@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use tokens::has_word;
 
-use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, Tolerance, World};
+use crate::model::{
+    Fault, FaultKind, HEAVY_TAG, LONG_TAG, NodeFault, Scenario, Sides, Target, Tolerance, World,
+};
 use crate::read::matrix;
 use crate::read::units::{self, written};
 use crate::tree::{self, Node, Table, Value};
@@ -326,12 +328,17 @@ fn strikes_key(nemesis: &Table) -> &'static str {
 fn concrete(fault: &Fault) -> Table {
     let mut table = fault.table.clone();
     let list = |nodes: &[String]| nodes.iter().map(Node::text).collect::<Node>();
+    let target = |nodes: &[String]| if let [one] = nodes { Node::text(one) } else { list(nodes) };
     match &fault.kind {
         FaultKind::Partition { sides: Sides::Named(sides), .. } => {
             table.set(fault.name, sides.iter().map(|side| list(side)).collect::<Node>());
         }
+        FaultKind::Nodes(NodeFault::Command { seed: Some(seed), .. }, Target::Nodes(nodes)) => {
+            table.set("on", target(nodes));
+            table.set("seed", *seed);
+        }
         FaultKind::Isolate(Target::Nodes(nodes)) | FaultKind::Nodes(_, Target::Nodes(nodes)) => {
-            table.set(fault.name, if let [one] = &nodes[..] { Node::text(one) } else { list(nodes) });
+            table.set(fault.name, target(nodes));
         }
         FaultKind::Packets(_, path) => {
             for (key, nodes) in [("from", &path.from), ("to", &path.to)] {

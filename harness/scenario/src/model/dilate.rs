@@ -28,6 +28,9 @@ impl Scenario {
                 step.within = step.within.saturating_mul(factor);
             }
         }
+        for fault in &mut dilated.command_faults {
+            fault.within = fault.within.saturating_mul(factor);
+        }
         for expectation in &mut dilated.expectations {
             if let Rule::Eventually { within: Some(within), .. } | Rule::Command { within, .. } =
                 &mut expectation.rule

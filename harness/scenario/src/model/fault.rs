@@ -179,9 +179,24 @@ pub enum NodeFault {
         /// Whether a node whose sync has failed is restarted when the fault ends.
         restarts: bool,
     },
+    /// They run a command of the file.
+    Command {
+        /// Its index in [`Scenario::command_faults`](super::Scenario::command_faults).
+        index: usize,
+        /// Whether the fault is over as soon as the command has ended.
+        is_instant: bool,
+        /// The value of `{{seed}}`; if absent, it is drawn when the fault begins.
+        seed: Option<u64>,
+    },
 }
 
 impl NodeFault {
+    /// Whether it happens once, and leaves nothing to lift.
+    #[must_use]
+    pub const fn is_instant(self) -> bool {
+        matches!(self, Self::Rebind | Self::Command { is_instant: true, .. })
+    }
+
     /// The fault of a disk that this is, if it is one.
     #[must_use]
     pub const fn of_disk(self) -> Option<DiskFault> {
@@ -197,7 +212,7 @@ impl NodeFault {
 words! {
     /// A family of the faults that `explore` adds to a file.
     pub enum FaultFamily {
-        /// Stands for all of the others, but for those of a disk only where the file allows them.
+        /// Stands for all of the others, but for commands and those of a disk only where the file allows them.
         All = "all",
         /// Partitions in both directions: of a node, a minority or a majority, with a bridge, or as a ring.
         Partition = "partition",
@@ -223,6 +238,8 @@ words! {
         DiskFull = "disk-full",
         /// Syncs fail for a while.
         SyncError = "sync-error",
+        /// The `command_faults` of the file strike.
+        Command = "command",
     }
 }
 
@@ -244,10 +261,13 @@ impl FaultFamily {
         }
     }
 
-    /// The families that a list stands for in a file with these `disk_faults`. `all` is not among them.
+    /// The families that a list stands for in a file with these `disk_faults`. `all` is not among them, and `command` only
+    /// if the list names it.
     #[must_use]
     pub fn expand(families: &[Self], disk_faults: &[DiskFault]) -> Vec<Self> {
-        let is_of_all = |family: &Self| family.of_disk().is_none_or(|fault| disk_faults.contains(&fault));
+        let is_of_all = |family: &Self| {
+            *family != Self::Command && family.of_disk().is_none_or(|fault| disk_faults.contains(&fault))
+        };
         let has_all = families.contains(&Self::All);
         let each = Self::ALL.iter().copied().filter(|family| *family != Self::All);
         each.filter(|family| families.contains(family) || (has_all && is_of_all(family))).collect()

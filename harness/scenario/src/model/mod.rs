@@ -8,6 +8,7 @@
 
 mod cell;
 mod cluster;
+mod command_fault;
 mod dilate;
 mod expect;
 mod fault;
@@ -21,6 +22,7 @@ mod step;
 
 pub use cell::Cell;
 pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Tcp, Trust};
+pub use command_fault::{CommandFault, PROGRAM_SEEDS};
 pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{
@@ -35,7 +37,7 @@ pub use measured::NodeFigure;
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use program::{
     CommandLine, JEPSEN, NodeFact, NodeList, PROGRAM_BEHAVIOUR, Piece, Probe, ProbeKind, Program,
-    READY_WITHIN_DEFAULT, RunCommand, StopSignal, Template,
+    READY_WITHIN_DEFAULT, Restart, RestartPolicy, RunCommand, StopSignal, Template,
 };
 #[doc(inline)]
 pub use regatta_types::{DiskFault, FileSystem, WriteMoment};

@@ -35,6 +35,8 @@ pub struct Program {
     pub stop_status: Vec<u8>,
     /// Whether it is a client that prints its operations in Jepsen's format.
     pub prints_history: bool,
+    /// How it is started again when it ends by itself. If absent, such an end fails the run.
+    pub restart: Option<Restart>,
 }
 
 impl Program {
@@ -49,7 +51,7 @@ impl Program {
 }
 
 impl Scenario {
-    /// Every command that a node may run: programs, their set-ups and probes, steps and expectations.
+    /// Every command that a node may run: programs, their set-ups and probes, steps, expectations and faults.
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
         let of_programs = self.programs().flat_map(|(_, program)| {
             let states = program.states.iter().map(|(_, probe)| probe);
@@ -64,7 +66,9 @@ impl Scenario {
             Rule::Command { run, .. } => run.probe.command(),
             _ => None,
         });
-        of_programs.chain(of_steps).chain(expected)
+        let of_faults =
+            self.command_faults.iter().flat_map(|it| std::iter::once(&it.command).chain(&it.undo));
+        of_programs.chain(of_steps).chain(expected).chain(of_faults)
     }
 
     /// The arguments and variables of all [commands](Self::commands), and the files of all programs.
@@ -72,6 +76,17 @@ impl Scenario {
         let files = self.programs().flat_map(|(_, program)| &program.files).map(|(_, text)| text);
         self.commands().flat_map(CommandLine::templates).chain(files)
     }
+}
+
+/// How a program is started again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Restart {
+    /// After which ends.
+    pub policy: RestartPolicy,
+    /// The pause between its end and its next start.
+    pub after: Duration,
+    /// More short runs in a row than this are a loop of crashes.
+    pub limit: u64,
 }
 
 /// A command. No shell reads it.
@@ -212,5 +227,15 @@ words! {
         Interrupt = "INT",
         /// SIGQUIT.
         Quit = "QUIT",
+    }
+}
+
+words! {
+    /// The ends after which a program is started again.
+    pub enum RestartPolicy {
+        /// An exit with a status other than 0, or an end by a signal.
+        OnFailure = "on-failure",
+        /// Every end.
+        Always = "always",
     }
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use regatta_types::{FileSystem, Words, words};
 
 use super::{
-    Action, Build, Cell, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis, NetworkShape, Node,
-    Process, Program, Snapshot, Step, Template, Trust,
+    Action, Build, Cell, CommandFault, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis,
+    NetworkShape, Node, Process, Program, Snapshot, Step, Template, Trust,
 };
 use crate::diagnostic::suggestion;
 use crate::name_text;
@@ -70,6 +70,8 @@ pub struct Scenario {
     pub instant_first_start: bool,
     /// The faults of a disk that `explore` may add.
     pub disk_faults: Vec<DiskFault>,
+    /// The faults that the file defines as commands.
+    pub command_faults: Vec<CommandFault>,
     /// What a power cut must leave of real files.
     pub file_system: FileSystem,
     /// What the nodes in `namespace` see of the machine's `/tmp` and `/run`, beside what the run needs or names elsewhere.
@@ -288,6 +290,7 @@ impl Scenario {
         let of_nemeses = self.nemeses.iter().flat_map(Nemesis::faults);
         let ids = of_steps.chain(of_nemeses).filter_map(|fault| fault.id.as_deref());
         let mut seen = BTreeSet::new();
+        let ids = ids.chain(self.command_faults.iter().map(|fault| fault.name.as_str()));
         ids.filter(|id| seen.insert(*id)).collect()
     }
 }

@@ -90,6 +90,9 @@ impl Names {
             let of_nemesis = nemesis.tables("faults").chain(nemesis.tables("strikes"));
             faults.extend(of_nemesis.filter_map(|fault| fault.text("id")).map(str::to_owned));
         }
+        // The name of a command is the id of its strikes, unless they have their own.
+        let commands = document.table("command_faults").into_iter().flat_map(|all| &all.entries);
+        faults.extend(commands.map(|entry| entry.key.clone()));
         let labels = Some(names.labels.clone());
         names.ids = Ids { steps: ids("step"), loads: ids("load"), faults, labels };
         names

@@ -8,7 +8,7 @@ use super::choice::Choice;
 use super::fields::{Fields, Given, Placeholder};
 use super::limits::FAULT_NUMBER_MAX;
 use super::names::choice_in_group;
-use super::schema;
+use super::{command_fault, schema};
 use crate::model::{
     Effect, Fault, FaultKind, Nemesis, NetworkShape, NodeFault, PartitionShape, Path, Sides, Strikes, Target,
     WriteAim, WriteMoment,
@@ -95,6 +95,7 @@ pub(super) const FAULTS: &[Choice<FaultKind>] = &[
     Choice::keys("out-of-memory", "Lets the kernel kill nodes for the memory that they use.", |f, key| {
         nodes(f, key, NodeFault::OutOfMemory)
     }),
+    Choice::keys("command", "Starts the entry of `[command_faults]` with this name.", command_fault::strike),
 ];
 
 /// The effects that `[network]` can have, in the order in which a packet meets them.
@@ -117,7 +118,7 @@ fn restarts(f: &Fields<'_>) -> bool {
 
 /// Reads a table with one fault.
 pub(super) fn fault(f: &Fields<'_>) -> Fault {
-    let id = f.text("id", "cut").optional();
+    let id = f.text("id", "cut").optional().or_else(|| f.table.text("command").map(str::to_owned));
     let hold = f.duration("hold").about("When it ends by itself.").optional();
     let (name, mut kind) = f.one_of("fault kind", FAULTS);
     let path = Path { from: f.nodes("from").optional(), to: f.nodes("to").optional() };

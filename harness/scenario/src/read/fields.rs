@@ -6,7 +6,7 @@
 //! A wrong value is reported at once and replaced by a placeholder, so that a reader asks all of its questions whatever
 //! the file says. A file with a mistake gives no scenario, so no placeholder is ever run.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value as Json, json};
@@ -14,7 +14,7 @@ use serde_json::{Map, Value as Json, json};
 use super::declared::Names;
 use super::schema;
 use crate::diagnostic::{Lines, Problem, nearest, suggestion};
-use crate::model::Capability;
+use crate::model::{Capability, CommandFault};
 use crate::tree::{Entry, Node, Problems, Span, Table, Text, Value};
 use crate::vocabulary::Vocabulary;
 
@@ -42,6 +42,8 @@ pub(super) struct Context<'a> {
     pub(super) has_matrix: bool,
     /// What the file declares.
     pub(super) names: Names,
+    /// Its `[command_faults]`, once they have been read.
+    pub(super) command_faults: OnceCell<Vec<CommandFault>>,
     /// What a world must be able to do, as far as the file has been read.
     pub(super) needs: RefCell<BTreeSet<Capability>>,
 }
@@ -446,6 +448,7 @@ impl<'a> Context<'a> {
             warnings,
             has_matrix: false,
             names,
+            command_faults: OnceCell::new(),
             needs: RefCell::default(),
         }
     }

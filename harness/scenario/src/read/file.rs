@@ -15,7 +15,7 @@ use super::fields::Fields;
 use super::known::known;
 use super::load::{gate, load};
 use super::step::step;
-use super::{points, program, program_reach, totals, verdicts};
+use super::{command_fault, points, program, program_reach, totals, verdicts};
 use crate::model::{Cell, DISK_LATENCY_DEFAULT, Scenario, TIMEOUT_DEFAULT, World};
 use crate::name_text;
 
@@ -112,6 +112,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .tables("process", "Processes that start with their node.", processes)
             .or_default()
             .concat(),
+        command_faults: command_fault::definitions(f),
         steps: f.tables("step", "What happens, in order.", step).or_default(),
         nemeses: f.tables("nemesis", "Faults, at random or at given times.", nemesis).or_default(),
         fault_points: f
@@ -135,6 +136,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     f.finish();
     if f.is_right() {
         check(f, &scenario);
+        command_fault::allow_for_commands(f, &mut scenario);
         program::allow_for_readiness(f, &mut scenario);
     }
     Scenario { needs: f.context.needs.take(), ..scenario }
@@ -156,6 +158,7 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
         f.report("", "the scenario does nothing: it has no step, expectation or load", help);
     }
 
+    command_fault::check(f, scenario);
     points::check(f, scenario);
     program::check_history_is_printed(f, scenario);
     program_reach::check(f, scenario);

@@ -14,7 +14,7 @@
 //! | `group_sizes` | the smallest and the largest groups that `vary` allows |
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names`, `template` | plain values, alternatives, references to declared names, placeholders |
-//! | `behaviour`, `cluster`, `expect`, `fault`, `known`, `load`, `program`, `requests`, `step` | one kind of table each |
+//! | `behaviour`, `cluster`, `command_fault`, `expect`, `fault`, `known`, `load`, `program`, `requests`, `step` | one kind of table each |
 //! | `points`, `program_reach`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
 //! | `file` | the whole file |
 //! | `text`, `format` | from text to scenarios; the JSON schema |
@@ -23,6 +23,7 @@
 mod behaviour;
 mod choice;
 mod cluster;
+mod command_fault;
 mod compat;
 pub(crate) mod declared;
 mod discover;

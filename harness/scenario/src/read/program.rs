@@ -12,14 +12,20 @@ use super::fields::{Fields, Found, Given, describe};
 use super::schema;
 use super::template::{Scope, built_in, placeholders};
 use crate::model::{
-    Action, CommandLine, JEPSEN, NodeList, Piece, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, Rule,
-    RunCommand, Scenario, Target, Template,
+    Action, CommandLine, JEPSEN, NodeList, Piece, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, Restart,
+    Rule, RunCommand, Scenario, Target, Template,
 };
 use crate::tree::{Entry, Value};
 
 const COMMAND_EXAMPLE: &str = r#"["redis-server", "--port", "6379"]"#;
 /// The time of a command that is an expectation, unless the file says. An audit in Rust has as long.
 const EXPECTED_WITHIN: Duration = Duration::from_secs(30);
+/// With [`RESTART_LIMIT`], this gives a database five seconds to recover before a service that needs it counts as looping.
+const RESTART_AFTER: Duration = Duration::from_secs(1);
+/// As `StartLimitBurst` of systemd.
+const RESTART_LIMIT: u64 = 5;
+/// A run in `sim` takes no time, so only the pause bounds the number of restarts.
+const RESTART_AFTER_MIN: Duration = Duration::from_millis(10);
 
 /// How a program can be asked. `None` stands for a command, which needs the placeholders and variables of its process.
 const PROBES: &[Choice<Option<ProbeKind>>] = &[
@@ -40,7 +46,7 @@ const PROBES: &[Choice<Option<ProbeKind>>] = &[
 ];
 
 /// Reads the commands of one table.
-struct Commands<'a> {
+pub(super) struct Commands<'a> {
     scope: Scope<'a>,
     env: Arc<[(String, Template)]>,
 }
@@ -69,6 +75,7 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
         states: f.entries("states", "What succeeds while the node is in each state.", |f| commands.probe(f)),
         stop_signal: f.word("stop_signal").about("What the step `stop` sends to the program.").or_default(),
         stop_status: stop_status(f),
+        restart: restart(f),
         prints_history: history
             .about("The program is a client, and prints its operations.")
             .optional()
@@ -168,7 +175,7 @@ fn run_in(f: &Fields<'_>, scope: Scope<'_>) -> RunCommand {
 }
 
 impl<'a> Commands<'a> {
-    fn new(f: &Fields<'_>, scope: Scope<'a>) -> Self {
+    pub(super) fn new(f: &Fields<'_>, scope: Scope<'a>) -> Self {
         let check = |name: &str| {
             (name.is_empty() || name.contains('='))
                 .then_some("the name of a variable is not empty, and has no `=`")
@@ -177,8 +184,12 @@ impl<'a> Commands<'a> {
         Self { env: env.about("The environment variables of its commands.").or_default().into(), scope }
     }
 
-    fn command<'f>(&self, f: &'f Fields<'_>) -> Found<'f, CommandLine> {
-        f.value("command", COMMAND_EXAMPLE, &command_schema, |given| self.line(given))
+    pub(super) fn command<'f>(&self, f: &'f Fields<'_>) -> Found<'f, CommandLine> {
+        self.under(f, "command")
+    }
+
+    pub(super) fn under<'f>(&self, f: &'f Fields<'_>, key: &'static str) -> Found<'f, CommandLine> {
+        f.value(key, COMMAND_EXAMPLE, &command_schema, |given| self.line(given))
     }
 
     fn line(&self, given: Given<'_>) -> Option<CommandLine> {
@@ -228,6 +239,28 @@ fn stop_status(f: &Fields<'_>) -> Vec<u8> {
     codes.into_iter().filter_map(|code| code.try_into().ok()).collect()
 }
 
+fn restart(f: &Fields<'_>) -> Option<Restart> {
+    let policy = f.word("restart").about("After which ends the program is started again.").optional();
+    let after = f.time("restart_after").about("The pause before it is started again.").or(RESTART_AFTER);
+    let limit = f.integer("restart_limit", 1..=u32::MAX.into());
+    let limit = limit.about("More short runs in a row than this are a loop of crashes.").or(RESTART_LIMIT);
+
+    if !f.has("restart") {
+        for key in ["restart_after", "restart_limit"] {
+            f.ignores(key, "the program has no `restart`");
+        }
+    } else if f.has("history") {
+        f.report(
+            "restart",
+            "a client with `history` is not restarted",
+            "let it catch its errors, and print them as `:info`",
+        );
+    } else if after < RESTART_AFTER_MIN {
+        f.report("restart_after", "`restart_after` must be at least 10ms", None);
+    }
+    Some(Restart { policy: policy?, after, limit })
+}
+
 fn build(f: &Fields<'_>) -> Vec<String> {
     let schema = &|| json!({ "type": "array", "minItems": 1, "items": schema::text() });
     let build = f.value("build", r#"["go", "build", "-o", "bin/server"]"#, schema, |given| {
@@ -246,7 +279,7 @@ fn build(f: &Fields<'_>) -> Vec<String> {
     build.about("A command that builds the program, in the folder of the project.").or_default()
 }
 
-fn lists(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Arc<NodeList>)> {
+pub(super) fn lists(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Arc<NodeList>)> {
     let lists = f.entries("lists", "Placeholders that stand for a text about each of some nodes.", |f| {
         let each = f.value("each", "{{name}}:2379", &schema::text, |given| scope.template(given));
         Arc::new(NodeList {

@@ -108,3 +108,27 @@ fn a_step_that_starts_programs_has_their_time_to_become_ready_unless_it_sets_its
     let seconds: Vec<u64> = cells[0].steps.iter().map(|step| step.within.as_secs()).collect();
     assert_eq!(seconds, [50, 10, 3, 10, 30, 30]);
 }
+
+#[test]
+fn wrong_restarts_and_command_faults_are_refused() {
+    let fault = "[command_faults.damage]\non = 'n1'\ncommand = ['rm', 'log']";
+    let strike = |command: &str| format!("[[nemesis]]\nstrikes = [{{ at = '1s', command = {command} }}]");
+    for (keys, part) in [
+        ("restart = 'always'\nhistory = 'jepsen'".to_owned(), "is not restarted"),
+        ("restart = 'always'\nrestart_after = '1ms'".to_owned(), "at least 10ms"),
+        (strike("['rm', 'log']"), "must name a fault"),
+        (format!("{fault}\n{}", strike("'damag'")), "unknown command fault `damag`"),
+        (fault.replace("damage", "all"), "cannot be called `all`"),
+    ] {
+        let mistakes = read(&format!("command = ['db']\n{keys}")).expect_err("it is wrong");
+        assert!(matches!(&mistakes[..], [one] if one.contains(part)), "{keys}: {mistakes:?}");
+    }
+}
+
+#[test]
+fn a_command_does_not_reach_a_member_that_is_down() {
+    let text = "about = 'x'\nnode = [{ name = 'n', count = 2 }]\nstep = [{ sleep = '1s' }]
+        command_faults.wipe = { on = 'one', down = true, command = ['rm', 'log'] }";
+    let mistakes = load_str("it.toml", text, &Vocabulary::default()).expect_err("it is refused");
+    assert!(mistakes.render(false).contains("cannot reach `n1`"));
+}

@@ -190,6 +190,7 @@ const OF_THE_PAST: &[&str] = &[
     "handshakes_refused",
     "requests_denied",
     "messages_dropped",
+    "restarts",
     "memory_kib",
     "mailbox",
 ];

@@ -44,7 +44,7 @@ use pace::Clients;
 use strikes::Storm;
 
 use crate::draft::{Draft, Part};
-use crate::model::{self, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
+use crate::model::{self, CommandFault, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
@@ -74,6 +74,7 @@ pub struct Swarm {
     is_simulated: bool,
     has_entities: bool,
     disk_faults: Vec<DiskFault>,
+    command_faults: Vec<CommandFault>,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,
     aims: Aims,
@@ -103,6 +104,7 @@ impl Swarm {
             is_simulated: scenario.searched_in() == World::Sim,
             has_entities: false,
             disk_faults: scenario.disk_faults.clone(),
+            command_faults: scenario.command_faults.clone(),
             moments: Vec::new(),
             aims: Aims::default(),
         };
@@ -231,6 +233,7 @@ impl Swarm {
         }
 
         let mut storm = Storm::draw(&families, &first_nodes, &self.moments, length, &mut random);
+        storm.name_commands(&self.command_faults, &mut random);
         let has_cuts = has_real_files && families.contains(&FaultFamily::PowerCut);
         let length = if has_cuts && storm.add_series_of_cuts(&mut random) { Length::Long } else { length };
         storm.faults_mut().for_each(|fault| self.aims.aim(fault, &mut random));

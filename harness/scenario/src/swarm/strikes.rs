@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::length::Length;
 use super::{duration, pick, push, table};
-use crate::model::FaultFamily;
+use crate::model::{CommandFault, FaultFamily};
 use crate::random::Random;
 use crate::tree::{Node, Table, Value};
 
@@ -86,6 +86,19 @@ impl Storm {
         !longer.is_zero()
     }
 
+    /// Makes each strike of the family `command` one of the file's `commands`, or drops it if the file has none.
+    pub(super) fn name_commands(&mut self, commands: &[CommandFault], random: &mut Random) {
+        let is_command = |fault: &Table| fault.get("command").is_some();
+        self.strikes.retain(|(_, fault)| !is_command(fault) || !commands.is_empty());
+        for fault in self.faults_mut().filter(|fault| is_command(fault)) {
+            let command = &commands[random.below(commands.len() as u64) as usize];
+            fault.set("command", Node::text(&command.name));
+            if command.is_instant() {
+                fault.remove(&["hold"]);
+            }
+        }
+    }
+
     /// The tables of its strikes.
     pub(super) fn faults_mut(&mut self) -> impl Iterator<Item = &mut Table> {
         self.strikes.iter_mut().map(|(_, fault)| fault)
@@ -154,6 +167,8 @@ const fn faults(family: FaultFamily) -> &'static [&'static str] {
             &["loss = 0.05", "loss = 0.3", "burst-loss = 0.2", "duplicate = 0.2", "corrupt = 0.1"]
         }
         FaultFamily::Delay => &["latency = '30ms'", "latency = '700ms'", "jitter = '50ms'", "reorder = 0.3"],
+        // `Storm::name_commands` fills in the name.
+        FaultFamily::Command => &["command = ''"],
         FaultFamily::All | FaultFamily::StartCut | FaultFamily::FaultPoints => &[],
     }
 }

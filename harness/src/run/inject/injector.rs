@@ -16,6 +16,7 @@ use regatta_scenario::model::{
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::command::CommandStrikes;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
 use crate::world::{index_of, runs_programs};
 
@@ -30,6 +31,7 @@ pub(crate) struct FaultInjector {
     /// Whether the nemeses are over.
     pub(crate) over: watch::Sender<bool>,
     pub(crate) before_strike: OnceLock<BeforeStrike>,
+    pub(super) commands: CommandStrikes,
 }
 
 /// Is called before each strike. The strike waits for the task that this returns.
@@ -42,6 +44,7 @@ impl FaultInjector {
             striking: Arc::default(),
             over: watch::Sender::new(false),
             before_strike: OnceLock::new(),
+            commands: CommandStrikes::default(),
         })
     }
 
@@ -56,9 +59,11 @@ impl FaultInjector {
     ) -> Result<Key, StepError> {
         let session = &self.session;
         let fault = self.resolve(fault)?;
-        let key = self.session.faults.start(fault.clone(), origin, session.points.now());
-        let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
-        session.record(EventKind::FaultStarted { key, name, nodes: fault.kind.about() });
+        if matches!(fault.kind, FaultKind::Nodes(NodeFault::Command { .. }, _)) {
+            return self.start_command(fault, origin).await;
+        }
+
+        let key = self.mark_started(&fault, origin);
         if let Some(rule) = rule_of(&self.session.scenario, key, &fault.kind) {
             session.cluster.change_rules(|rules| rules.push(rule)).await;
         }
@@ -111,14 +116,18 @@ impl FaultInjector {
                 cluster.change_container(node, ContainerChange::Memory(Some(bytes))).await
             }
             NodeFault::OutOfMemory => self.session.kill_by(node, cluster.exhaust_memory(node)).await,
+            NodeFault::Command { .. } => unreachable!("a command has a task of its own"),
         }
     }
 
-    /// Ends a fault, unless it has ended before.
+    /// Ends a fault, unless it has ended before. A command is only told to end, because its `undo` may need other faults to end first.
     ///
     /// # Errors
     /// If a node cannot be restored.
     pub(crate) async fn end(&self, key: Key) -> Result<(), StepError> {
+        if self.commands.end(key) {
+            return Ok(());
+        }
         let Some(record) = self.mark_ended(key) else { return Ok(()) };
         let cluster = &self.session.cluster;
         if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
@@ -218,6 +227,7 @@ impl FaultInjector {
         for key in self.session.faults.active_keys(|_| true) {
             self.end(key).await?;
         }
+        self.settle_commands().await;
         let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
     }
@@ -238,18 +248,29 @@ impl FaultInjector {
     /// # Errors
     /// If one of them has not started, or cannot be ended.
     pub(crate) async fn heal(&self, ids: &[String]) -> Result<(), StepError> {
+        let mut keys = Vec::new();
         for id in ids {
             if !self.session.faults.has_started(id) {
                 return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
             }
             for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
                 self.end(key).await?;
+                keys.push(key);
             }
         }
+        self.commands.settle(|key| keys.contains(&key)).await;
         Ok(())
     }
 
-    fn mark_ended(&self, key: Key) -> Option<FaultRecord> {
+    pub(super) fn mark_started(&self, fault: &Fault, origin: FaultOrigin) -> Key {
+        let session = &self.session;
+        let key = session.faults.start(fault.clone(), origin, session.points.now());
+        let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
+        session.record(EventKind::FaultStarted { key, name, nodes: fault.kind.about() });
+        key
+    }
+
+    pub(super) fn mark_ended(&self, key: Key) -> Option<FaultRecord> {
         let record = self.session.faults.end(key, self.session.points.now())?;
         self.session.record(EventKind::FaultEnded { key });
         Some(record)

@@ -1,6 +1,7 @@
 //! Starts and ends faults: those of steps, and the random ones of nemeses.
 
 mod aim;
+mod command;
 mod injector;
 mod nemesis;
 

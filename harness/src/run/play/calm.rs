@@ -27,6 +27,10 @@ impl ScenarioRunner {
         if let Err(error) = self.injector.heal_all().await {
             return session.find(finding(Outcome::Internal, "calm", error.message));
         }
+        // Without the `undo` of a fault, the service need not recover.
+        if session.has_findings() {
+            return;
+        }
 
         if let Err(error) = session.cluster.await_restarted().await
             && failed_service(session).is_none()

@@ -1,4 +1,4 @@
-//! Runs the commands of a file on its nodes: those of steps, and those that are expectations. Keeps their output for the folder.
+//! Runs the commands of a file on its nodes: those of steps, and those that are expectations.
 
 use std::time::Duration;
 
@@ -6,26 +6,16 @@ use futures_util::future::join_all;
 use regatta_node::world::{CommandFiles, CommandOf, NoAnswer, NodeCommand};
 use regatta_scenario::document::Finding;
 use regatta_scenario::model::{JEPSEN, Rule, RunCommand};
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::runner::ScenarioRunner;
 use super::shutdown::warn_of_unclean_stops;
-use crate::run::session::{Session, StepError};
+use crate::run::session::StepError;
 use crate::run::verdict::{collect_history, command};
 
-/// How long a node may take to say that its command was late.
-const REPLY_WITHIN: Duration = Duration::from_secs(2);
 /// How long a client may take to end before the commands run. That is the default of the step `stop`.
 const CLIENTS_END_WITHIN: Duration = Duration::from_secs(10);
-
-/// Keeps the output of a command when it is dropped, and so also if the run's timeout ends the wait for the command.
-struct OutputKeeper<'a> {
-    session: &'a Session,
-    command: CommandOf,
-    node: &'a str,
-}
 
 impl ScenarioRunner {
     /// Does the step `run`, and returns the last output. Each node has `within` for it.
@@ -37,7 +27,8 @@ impl ScenarioRunner {
     ) -> Result<Value, StepError> {
         let mut output = Value::Null;
         for node in self.session.targets(&run.on)? {
-            output = self.run_on(&node, CommandOf::Step(step), within).await?;
+            let request = NodeCommand::Run { step, within };
+            output = self.session.run_on(&node, CommandOf::Step(step), request, within).await?;
         }
         Ok(output)
     }
@@ -89,7 +80,9 @@ impl ScenarioRunner {
 
         let of = CommandOf::Expectation(index);
         for node in self.session.targets(&run.on).map_err(not_run)? {
-            let answer: Result<String, NoAnswer> = self.run_on(&node, of, within).await.map_err(not_run)?;
+            let request = NodeCommand::RunExpected { expectation: index, within };
+            let answer: Result<String, NoAnswer> =
+                self.session.run_on(&node, of, request, within).await.map_err(not_run)?;
             let errors =
                 answer.map_err(|why| command::failed(&self.session, &node, &of.file_name(&node), why))?;
             command::warn_of_errors(&self.session, index, &errors);
@@ -110,35 +103,5 @@ impl ScenarioRunner {
         written.map_err(|error| format!("the history cannot be written: {error}"))?;
         session.results.lock().files.insert(format!("history-{JEPSEN}.edn"), text);
         Ok(())
-    }
-
-    async fn run_on<T: DeserializeOwned>(
-        &self,
-        node: &str,
-        command: CommandOf,
-        within: Duration,
-    ) -> Result<T, StepError> {
-        let cluster = &self.session.cluster;
-        let _keeper = OutputKeeper { session: &self.session, command, node };
-        let asked = cluster.unpaused(node)?.ask(match command {
-            CommandOf::Step(step) => NodeCommand::Run { step, within },
-            CommandOf::Expectation(expectation) => NodeCommand::RunExpected { expectation, within },
-        });
-
-        // The node knows best why it is late, unless a fault has paused it since.
-        let patience = within.saturating_add(REPLY_WITHIN * cluster.context().settings.time_factor);
-        let late = |_| format!("`{node}` has not answered, and the command may have had an effect");
-        Ok(timeout(patience, asked).await.map_err(late)??)
-    }
-}
-
-impl Drop for OutputKeeper<'_> {
-    fn drop(&mut self) {
-        // Without this folder, the command has not started either.
-        let Ok(files) = CommandFiles::open(&self.session.shared) else { return };
-        let output = files.output(self.command, self.node);
-        if !output.is_empty() {
-            self.session.results.lock().files.insert(self.command.file_name(self.node), output);
-        }
     }
 }

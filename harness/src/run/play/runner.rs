@@ -188,6 +188,7 @@ impl ScenarioRunner {
         if let Some(within) = scenario.calm.filter(|_| !has_failed()) {
             self.stops.during(self.calm(within)).await;
         }
+        self.injector.settle_commands().await;
         let calm_left = scenario.calm.map(|within| within.saturating_sub(points.now() - begun));
         if !has_failed() {
             self.stops.during(self.rest()).await;

@@ -185,7 +185,7 @@ impl FaultRecord {
     /// The fault with its actual duration, if it has ended.
     pub(crate) fn with_duration(&self) -> Fault {
         let mut fault = self.fault.clone();
-        if !matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
+        if !matches!(fault.kind, FaultKind::Nodes(it, _) if it.is_instant()) {
             fault.hold = fault.hold.or_else(|| Some(self.ended?.saturating_sub(self.started)));
         }
         fault

@@ -5,6 +5,7 @@ mod error;
 mod faults;
 mod moment;
 mod options;
+mod output;
 mod state;
 mod step;
 

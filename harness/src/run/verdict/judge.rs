@@ -9,7 +9,7 @@ use regatta_node::world::LastWords;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
-use super::reach;
+use super::{reach, restarts};
 use crate::run::session::{Session, finding};
 
 /// The finding of a service that has exited or aborted.
@@ -98,16 +98,20 @@ pub(crate) fn judge_exits(session: &Session) {
     });
     let exits: Vec<Finding> = exits.chain(failed_service(session)).collect();
     session.results.lock().findings.splice(..0, exits);
+    restarts::note_restarts(session);
 }
 
-/// The first service that has ended with an error.
+/// The first service that has ended with an error, or else one that crashes in a loop.
 pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
     if session.options.behaviours.services.is_empty() && session.scenario.programs().next().is_none() {
         return None;
     }
     let is_error =
         |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == SERVICE_FAILED);
-    error_of_service(session, session.shared.recorder.select(&is_error).into_iter().next()?)
+    match session.shared.recorder.select(&is_error).into_iter().next() {
+        Some(error) => error_of_service(session, error),
+        None => restarts::crash_loop(session),
+    }
 }
 
 /// The finding for an event of the kind [`SERVICE_FAILED`].

@@ -16,6 +16,7 @@ mod rates;
 mod reach;
 mod recovery;
 mod report;
+mod restarts;
 mod skipped;
 mod strikes;
 pub(super) mod timeline;
@@ -34,5 +35,6 @@ pub(crate) use judge::{
 pub(crate) use recovery::HALF_RECOVERED;
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
+pub(crate) use restarts::RESTARTED;
 pub(crate) use skipped::{Skip, finding_about};
 pub(crate) use undone::Undone;

@@ -45,6 +45,7 @@ struct Strike {
     empty_nodes: Vec<String>,
     /// Whether its nodes lose what they have in memory.
     is_crash: bool,
+    is_command: bool,
     effect: Effect,
 }
 
@@ -73,7 +74,8 @@ impl<'a> Strikes<'a> {
     pub(super) fn new(session: &'a Session, clients: &'a Clients<'a>) -> Self {
         let mut all = faults(session);
         all.extend(kills(session));
-        for strike in &mut all {
+        // A command can act on other nodes than its own.
+        for strike in all.iter_mut().filter(|it| !it.is_command) {
             strike.empty_nodes =
                 strike.nodes.extract_if(.., |node| is_empty(&session.scenario, node)).collect();
         }
@@ -320,6 +322,11 @@ fn faults(session: &Session) -> Vec<Strike> {
         let of_nodes = if let FaultKind::Nodes(fault, _) = record.fault.kind { Some(fault) } else { None };
         let of_disk = of_nodes.and_then(|fault| fault.of_disk());
         let has_hit_nodes = of_disk.is_none_or(|fault| session.shared.folders.writes.has_had_effect(fault));
+        let is_crash = match of_nodes {
+            Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory) => true,
+            Some(NodeFault::Command { index, .. }) => session.scenario.command_faults[index].is_down,
+            _ => false,
+        };
         Strike {
             origin: record.origin,
             name: record.name().to_owned(),
@@ -328,15 +335,11 @@ fn faults(session: &Session) -> Vec<Strike> {
             packets: counts.get(&key).map_or(0, |counts| counts.hits),
             nodes: if has_hit_nodes { record.nodes } else { Vec::new() },
             empty_nodes: Vec::new(),
-            is_crash: matches!(
-                of_nodes,
-                Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory)
-            ),
+            is_crash,
+            is_command: matches!(of_nodes, Some(NodeFault::Command { .. })),
             effect: match of_nodes {
-                Some(NodeFault::Rebind) => Effect::Instant,
-                Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory | NodeFault::Pause) => {
-                    Effect::StopsNodes
-                }
+                Some(fault) if fault.is_instant() => Effect::Instant,
+                Some(fault) if is_crash || fault == NodeFault::Pause => Effect::StopsNodes,
                 _ => Effect::Lasting,
             },
         }
@@ -358,6 +361,7 @@ fn kills(session: &Session) -> Vec<Strike> {
         nodes: results.steps[index].killed.clone(),
         empty_nodes: Vec::new(),
         is_crash: true,
+        is_command: false,
         effect: Effect::Instant,
     });
     strikes.filter(Strike::has_reached).collect()

@@ -65,13 +65,16 @@ impl Cluster {
         await_ready(&probed).await
     }
 
-    /// Waits until the programs of the nodes that have restarted are ready. The end of a crash has not waited for that.
+    /// Waits until the programs that may have restarted are ready. The end of a crash has not waited for that.
     ///
     /// # Errors
     /// One is not ready in its time.
     pub(crate) async fn await_restarted(&self) -> Result<(), NodeError> {
-        let has_restarted =
-            |node: &NodeHandle| self.state.lock().launches[&index_of(&self.context.scenario, &node.name)] > 1;
+        let has_restarted = |node: &NodeHandle| {
+            let scenario = &self.context.scenario;
+            self.state.lock().launches[&index_of(scenario, &node.name)] > 1
+                || scenario.programs().any(|(it, program)| it.on == node.name && program.restart.is_some())
+        };
         let mut nodes = self.nodes();
         nodes
             .retain(|node| self.has_probes(node) && has_restarted(node) && self.unpaused(&node.name).is_ok());
@@ -96,6 +99,7 @@ impl Cluster {
         let node = &scenario.nodes[index];
         self.context.pulse.beat();
         let (launch, identity) = self.prepare(index)?;
+        self.state.lock().launches.insert(index, launch.before + 1);
         let launched = self.backend.launch(launch, identity).await;
         let handle = launched.map_err(|error| wrong_state(name, &format!("did not start: {error}")))?;
         let targets = {
@@ -129,12 +133,11 @@ impl Cluster {
     }
 
     /// What the backend needs to start a node.
-    fn prepare(&self, index: NodeIndex) -> Result<(NodeLaunch, Identity), NodeError> {
+    pub(super) fn prepare(&self, index: NodeIndex) -> Result<(NodeLaunch, Identity), NodeError> {
         let node = &self.context.scenario.nodes[index];
         let mut state = self.state.lock();
         let identity = state.identities.of(&node.name).map_err(no_identity(&node.name))?;
-        let launches = state.launches.entry(index).or_default();
-        let before = std::mem::replace(launches, *launches + 1);
+        let before = state.launches.get(&index).copied().unwrap_or_default();
         let last = state.network.addresses.iter().rev().find(|(_, node)| *node == index);
         let build = state.builds[&node.name];
         Ok((NodeLaunch { index, before, build, addr: last.map(|(addr, _)| *addr) }, identity))

@@ -4,6 +4,7 @@ mod containers;
 mod life;
 mod network;
 mod nodes;
+mod rescue;
 mod trust;
 
 pub(crate) use containers::KeptNode;

@@ -52,5 +52,16 @@ pub(super) fn proofs(kind: Kind) -> Vec<Proof> {
 
     let no_symptom = "{ sleep = '5s' }, { await = \"nodes[0].states == ['heard']\" }";
     let control = Proof { steps: no_symptom.to_owned(), ..Proof::default() };
-    FAULTS.map(proof).into_iter().chain([control]).collect()
+    FAULTS.map(proof).into_iter().chain([of_a_command(), control]).collect()
+}
+
+/// The command changes the data folder of the node, whatever runs there.
+fn of_a_command() -> Proof {
+    Proof {
+        rows: vec![("command", String::new())],
+        keys: "command_faults.mark = { on = 'a', command = ['touch', 'marked'] }".to_owned(),
+        steps: "{ fault = { command = 'mark' } }, { run = { on = 'a', command = ['test', '-e', 'marked'] } }"
+            .to_owned(),
+        ..Proof::default()
+    }
 }

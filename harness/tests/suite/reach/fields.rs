@@ -6,6 +6,7 @@ pub(super) fn proofs(kind: Kind) -> Vec<Proof> {
     let mut proofs = vec![
         of_a_process(),
         of_a_failed_step(),
+        of_restarts(kind),
         of_packets(),
         of_the_cluster(),
         of_messages(),
@@ -64,6 +65,16 @@ fn of_a_failed_step() -> Proof {
         keys: "tolerate = ['failed-steps']".to_owned(),
         steps: "{ id = 'missed', await = \"'asleep' in nodes[0].states\", within = '10ms' }".to_owned(),
         fails_with: Some("expectation `steps-error`"),
+        ..Proof::default()
+    }
+}
+
+fn of_restarts(kind: Kind) -> Proof {
+    let ends_once = "{ on = 'a', restart = 'always', command = ['sh', '-c', 'mkdir ran || exec sleep 600'] }";
+    Proof {
+        rows: sometimes([("nodes.restarts", "nodes[0].restarts == 1 && nodes[1].restarts == 0")]),
+        processes: if kind == Kind::Program { ends_once } else { "" },
+        steps: "{ await = 'nodes[0].restarts == 1' }".to_owned(),
         ..Proof::default()
     }
 }

@@ -189,6 +189,9 @@ impl Agent {
             NodeCommand::RunExpected { expectation, within } => {
                 reply(Box::pin(self.run_expected(expectation, within)).await)
             }
+            NodeCommand::RunFault(attempt) => {
+                reply(Box::pin(attempt.run(&self.context.scenario.command_faults, &self.setup)).await)
+            }
             NodeCommand::EndClients => {
                 self.context.shared.is_at_rest.store(true, Relaxed);
                 Box::pin(self.programs.clients_have_ended()).await;

@@ -1,0 +1,73 @@
+//! Programs that are started again when they end.
+
+use crate::folder::Folder;
+use crate::namespaces::{one_program, shell};
+
+/// The worlds that run programs on this system.
+pub(crate) const WORLDS: &[&str] = if cfg!(all(target_arch = "x86_64", target_env = "gnu")) {
+    &["namespace", "sim"]
+} else {
+    &["namespace"]
+};
+
+/// Runs a file in each of those worlds, and expects an exit code and some parts of the report.
+#[track_caller]
+pub(crate) fn ends_with(text: &str, code: i32, parts: &[&str]) {
+    for world in WORLDS {
+        let folder = Folder::new();
+        folder.write("it.toml", format!("worlds = ['{world}']\n{text}"));
+        let ended = folder.regatta(["run", "it.toml", "--time-factor", "3", "--report", "runs"]);
+        let is_right = ended.code == Some(code) && parts.iter().all(|part| ended.text.contains(part));
+        assert!(is_right, "in {world}:\n{}", ended.text);
+    }
+}
+
+fn restarted(policy: &str, script: &str) -> String {
+    one_program(&format!("restart = '{policy}'\nrestart_after = '20ms'\ncommand = ['sh', '-c', '{script}']"))
+}
+
+fn awaits(condition: &str) -> String {
+    format!("[[step]]\nawait = '{condition}'\n")
+}
+
+#[test]
+fn a_program_is_restarted_without_its_set_up_and_without_what_it_has_left() {
+    let script =
+        "echo >> starts; test $(wc -l < starts) = 4 && exec sleep 600; sleep 600 & echo $! > left; exit 3";
+    let file = restarted("on-failure", script)
+        + "setup = ['sh', '-c', 'echo > starts']\n"
+        + &awaits("nodes[0].restarts == 2 && nodes[0].ready")
+        + &shell("n", "! kill -0 $(cat left)");
+    ends_with(&file, 0, &["needed 2 restarts", "exit status: 3"]);
+}
+
+#[test]
+fn only_always_restarts_a_program_that_has_succeeded() {
+    let script = "test -e ran && exec sleep 600; touch ran";
+    ends_with(&(restarted("always", script) + &awaits("nodes[0].restarts == 1")), 0, &["needed 1 restart"]);
+    ends_with(&(restarted("on-failure", script) + &awaits("!nodes[0].ready")), 1, &["has ended by itself"]);
+}
+
+#[test]
+fn a_loop_of_crashes_is_a_finding_with_the_last_output() {
+    let file = restarted("always", "echo bad journal; exit 1") + &awaits("nodes[0].restarts > 5");
+    ends_with(&file, 1, &["crashes in a loop", "bad journal", "6 times in a row"]);
+}
+
+#[test]
+fn crashes_during_a_fault_are_no_loop() {
+    let file = restarted("always", "until test -e broken; do sleep 0.05; done; exit 1")
+        + "[command_faults.break]\non = 'n'\ncommand = ['touch', 'broken']\nundo = ['rm', 'broken']\n"
+        + "[[step]]\nfault = { command = 'break' }\n"
+        + &awaits("nodes[0].restarts > 7")
+        + "[[step]]\nheal = 'break'\n";
+    ends_with(&file, 0, &["restarts"]);
+}
+
+#[test]
+fn a_program_that_awaits_its_restart_is_not_ready_and_can_be_stopped() {
+    let file = one_program("restart = 'always'\nrestart_after = '1h'\ncommand = ['false']")
+        + &awaits("nodes[0].restarts == 1 && !nodes[0].ready")
+        + "[[step]]\nstop = { node = 'n' }\n";
+    ends_with(&file, 0, &[]);
+}

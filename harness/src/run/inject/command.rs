@@ -1,0 +1,310 @@
+//! Faults that are commands.
+//!
+//! Each strike is a task: it runs `command`, holds, runs `undo`, and starts the nodes that it has ended. A nemesis does not wait
+//! for that task, so other faults can begin and end in the midst of a command. The fault is in force until the task is done.
+//!
+//! A definition strikes once at a time. Few services promise to survive the removal of two members, or damage to two replicas.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta_node::fault::network::Key;
+use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand};
+use regatta_scenario::document::Outcome;
+use regatta_scenario::model::{CommandFault, Fault, FaultKind, NodeFault, PROGRAM_SEEDS};
+use regatta_scenario::random::Random;
+use regatta_text::name_text;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::injector::FaultInjector;
+use crate::run::session::{FaultOrigin, StepError, finding};
+
+/// The pause before `undo` is tried again. An attempt on a node that is down starts a machine.
+const AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// The latest strike of each definition, by the definition's index.
+#[derive(Default)]
+pub(super) struct CommandStrikes(Mutex<BTreeMap<usize, Latest>>);
+
+struct Latest {
+    key: Key,
+    /// How often the definition has struck.
+    count: u64,
+    phase: watch::Sender<Phase>,
+}
+
+/// How far a strike has come. It only advances.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Beginning,
+    Holding,
+    /// Also while `command` still runs, if the fault was told to end by then.
+    Ending,
+    Over,
+}
+
+/// The task of one strike.
+struct Strike {
+    injector: Arc<FaultInjector>,
+    key: Key,
+    fault: CommandFault,
+    attempt: FaultAttempt,
+    phase: watch::Sender<Phase>,
+    /// The nodes on which `command` has succeeded.
+    struck: Vec<String>,
+    /// The node on which it has failed, and may have had an effect.
+    in_doubt: Option<String>,
+    /// The nodes that this strike has ended, and must start again.
+    crashed: Vec<String>,
+}
+
+/// Why an attempt has not succeeded.
+enum Failure {
+    /// The node was not in the state to run it.
+    NotRun(String),
+    Command(NoAnswer),
+}
+
+impl CommandStrikes {
+    /// Tells a strike to end, without waiting for that. Returns whether the key is that of a command.
+    pub(super) fn end(&self, key: Key) -> bool {
+        let all = self.0.lock();
+        all.values().find(|it| it.key == key).inspect(|it| advance(&it.phase, Phase::Ending)).is_some()
+    }
+
+    /// Waits until each of the chosen strikes holds or is over.
+    pub(super) async fn settle(&self, is_chosen: impl Fn(Key) -> bool) {
+        let phases: Vec<_> =
+            self.0.lock().values().filter(|it| is_chosen(it.key)).map(|it| it.phase.subscribe()).collect();
+        for mut phase in phases {
+            let _is_replaced = phase.wait_for(|it| matches!(it, Phase::Holding | Phase::Over)).await;
+        }
+    }
+}
+
+impl FaultInjector {
+    /// Starts a fault of the kind `command`, whose nodes are chosen. Waits for the command, unless a nemesis strikes.
+    pub(super) async fn start_command(
+        self: &Arc<Self>,
+        mut fault: Fault,
+        origin: FaultOrigin,
+    ) -> Result<Key, StepError> {
+        let strike = self.register(&mut fault, origin)?;
+        let key = strike.key;
+        let (step, result) = oneshot::channel();
+        let step = (!matches!(origin, FaultOrigin::Nemesis(_))).then_some(step);
+        self.session.cluster.spawn(strike.run(fault, step));
+        result.await.unwrap_or(Ok(())).map(|()| key)
+    }
+
+    /// Waits until no command of a fault runs or is being repeated.
+    pub(crate) async fn settle_commands(&self) {
+        self.commands.settle(|_| true).await;
+    }
+
+    /// Gives a fault its seed, and records its start.
+    fn register(self: &Arc<Self>, fault: &mut Fault, origin: FaultOrigin) -> Result<Strike, StepError> {
+        let FaultKind::Nodes(NodeFault::Command { index, seed, .. }, _) = &mut fault.kind else {
+            unreachable!("the caller has checked its kind");
+        };
+        let index = *index;
+        let defined = &self.session.scenario.command_faults[index];
+        let mut latest = self.commands.0.lock();
+        let before = latest.get(&index);
+        if before.is_some_and(|it| *it.phase.borrow() != Phase::Over) {
+            let name = name_text(&defined.name);
+            return Err(format!("`{name}` is still in force, and strikes only once at a time").into());
+        }
+
+        let count = before.map_or(1, |it| it.count + 1);
+        let mut random = Random::apart(self.session.options.seed, &format!("fault {} {count}", defined.name));
+        let seed = *seed.get_or_insert_with(|| random.below(PROGRAM_SEEDS));
+        let key = self.mark_started(fault, origin);
+        let phase = watch::Sender::new(Phase::Beginning);
+        latest.insert(index, Latest { key, count, phase: phase.clone() });
+        Ok(Strike {
+            injector: self.clone(),
+            key,
+            fault: defined.clone(),
+            attempt: FaultAttempt { index, is_undo: false, seed, within: defined.within },
+            phase,
+            struck: Vec::new(),
+            in_doubt: None,
+            crashed: Vec::new(),
+        })
+    }
+}
+
+impl Strike {
+    /// `step` gets the result of `command`.
+    async fn run(mut self, fault: Fault, step: Option<oneshot::Sender<Result<(), StepError>>>) {
+        let until = fault.hold.and_then(|hold| Instant::now().checked_add(hold));
+        let begun = self.begin(fault.kind.nodes()).await;
+        let holds = begun.is_ok() && !self.fault.is_instant();
+        if self.fault.is_instant() {
+            // This comes before the reply, because the next step may start the fault again.
+            self.finish();
+        }
+        match (step, begun) {
+            (Some(step), begun) => drop(step.send(begun.map_err(Failure::of_step))),
+            (None, Err(failure)) => self.report_to_nemesis(&fault, failure),
+            (None, Ok(())) => {}
+        }
+
+        if holds {
+            self.hold(until).await;
+        }
+        advance(&self.phase, Phase::Ending);
+        self.restore().await;
+        self.finish();
+    }
+
+    async fn begin(&mut self, nodes: &[String]) -> Result<(), Failure> {
+        for node in nodes {
+            let result = self.attempt_on(node, self.attempt).await;
+            if matches!(result, Err(Failure::Command(NoAnswer::Failed(_)))) {
+                self.in_doubt = Some(node.clone());
+            }
+            result?;
+            self.struck.push(node.clone());
+            self.injector.session.faults.hit(self.key, node);
+            self.injector.session.shared.touch();
+        }
+        Ok(())
+    }
+
+    /// Other faults can make any command fail, so only one that cannot start keeps the run from passing.
+    fn report_to_nemesis(&self, fault: &Fault, failure: Failure) {
+        let session = &self.injector.session;
+        match failure {
+            Failure::NotRun(why) => session.faults.miss(fault, why),
+            Failure::Command(NoAnswer::Broken(why)) => {
+                session.find(finding(Outcome::Invalid, self.what(), why))
+            }
+            Failure::Command(NoAnswer::Failed(why)) => {
+                session.warn(format!("the {} has failed, and may have had an effect: {why}", self.what()));
+            }
+        }
+    }
+
+    async fn hold(&self, until: Option<Instant>) {
+        advance(&self.phase, Phase::Holding);
+        let is_due = async {
+            match until {
+                Some(until) => sleep_until(until).await,
+                None => pending().await,
+            }
+        };
+        let mut phase = self.phase.subscribe();
+        tokio::select! {
+            biased;
+            _ = phase.wait_for(|it| *it == Phase::Ending) => {}
+            () = is_due => {}
+        }
+    }
+
+    async fn restore(&mut self) {
+        if self.fault.undo.is_some() {
+            for node in self.struck.clone().into_iter().chain(self.in_doubt.clone()) {
+                if let Err(failure) = self.undo(&node).await {
+                    self.report_undo(&node, failure);
+                }
+            }
+        }
+
+        let session = &self.injector.session;
+        for node in &self.crashed {
+            if let Err(error) = session.cluster.start_unless_running(node).await {
+                session.find(finding(Outcome::Invalid, self.what(), error.message));
+            }
+        }
+    }
+
+    /// Repeats `undo` until it succeeds. Its time runs only once other faults have ended, or will no longer be waited for.
+    async fn undo(&mut self, node: &str) -> Result<(), Failure> {
+        let mut since = Instant::now();
+        loop {
+            let is_excused = self.meets_other_faults() && !*self.injector.over.borrow();
+            let result = self.attempt_on(node, FaultAttempt { is_undo: true, ..self.attempt }).await;
+            if is_excused {
+                since = Instant::now();
+            }
+            let is_final = matches!(result, Ok(()) | Err(Failure::Command(NoAnswer::Broken(_))));
+            if is_final || since.elapsed() >= self.fault.undo_within() {
+                return result;
+            }
+            sleep(AGAIN_AFTER).await;
+        }
+    }
+
+    /// The run fails only if nothing but the service can have kept `undo` from succeeding.
+    fn report_undo(&self, node: &str, failure: Failure) {
+        let session = &self.injector.session;
+        let is_refused = matches!(failure, Failure::Command(NoAnswer::Failed(_)));
+        let why = failure.of_step().message;
+        if self.in_doubt.as_deref() == Some(node) {
+            return session
+                .warn(format!("the `undo` of the {} has failed, as its command had: {why}", self.what()));
+        }
+
+        let mut others = session.scenario.nodes.iter().filter(|it| !self.crashed.contains(&it.name));
+        let is_calm =
+            !self.meets_other_faults() && others.all(|it| session.cluster.unpaused(&it.name).is_ok());
+        let outcome = if is_refused && is_calm { Outcome::Fail } else { Outcome::Invalid };
+        let mut found = finding(outcome, self.what(), "its `undo` has not succeeded");
+        found.values = Some(why);
+        session.find(found);
+    }
+
+    async fn attempt_on(&mut self, node: &str, attempt: FaultAttempt) -> Result<(), Failure> {
+        let session = &self.injector.session;
+        let command = NodeCommand::RunFault(attempt);
+        let reply: Result<(), NoAnswer> = if self.fault.is_down {
+            // A node that is down already stays so until the step or fault that has ended it starts it again.
+            if session.kill(node).await.is_ok() {
+                self.crashed.push(node.to_owned());
+            }
+            let reply = session.cluster.ask_while_down(node, command).await;
+            session.keep_output(attempt.command_of(), node);
+            reply.map_err(|error| Failure::NotRun(error.message))?
+        } else {
+            let not_run =
+                |error| Failure::NotRun(format!("{error}; only a fault with `down = true` reaches it then"));
+            session.cluster.unpaused(node).map_err(not_run)?;
+            let reply = session.run_on(node, attempt.command_of(), command, attempt.within).await;
+            reply.map_err(|error| Failure::Command(NoAnswer::Failed(error.message)))?
+        };
+        reply.map_err(|why| Failure::Command(why.reworded(|why| format!("on `{node}`, {why}"))))
+    }
+
+    fn meets_other_faults(&self) -> bool {
+        self.injector.session.faults.active_keys(|_| true) != [self.key]
+    }
+
+    fn finish(&self) {
+        self.injector.mark_ended(self.key);
+        self.injector.session.shared.touch();
+        advance(&self.phase, Phase::Over);
+    }
+
+    fn what(&self) -> String {
+        format!("fault `{}`", name_text(&self.fault.name))
+    }
+}
+
+impl Failure {
+    fn of_step(self) -> StepError {
+        match self {
+            Self::NotRun(why) | Self::Command(NoAnswer::Failed(why)) => why.into(),
+            Self::Command(NoAnswer::Broken(why)) => StepError { outcome: Outcome::Invalid, ..why.into() },
+        }
+    }
+}
+
+fn advance(phase: &watch::Sender<Phase>, to: Phase) {
+    phase.send_modify(|phase| *phase = to.max(*phase));
+}

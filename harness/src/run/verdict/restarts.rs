@@ -1,0 +1,109 @@
+//! Counts the restarts of programs, and finds a loop of crashes.
+//!
+//! A service may exit for as long as its database is cut off, and rely on its supervisor. So a start that has met a fault is
+//! no part of a loop.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use regatta_node::history::{Event, EventKind};
+use regatta_node::world::Restarting;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_text::{name_text, plural};
+
+use super::judge::EXITED;
+use crate::run::session::{Session, finding};
+
+/// What the note about a program's restarts begins with.
+pub(crate) const RESTARTED: &str = "a program has needed";
+/// A program that has run for so long has recovered. This is the default of systemd's `StartLimitIntervalSec`.
+const RECOVERED_AFTER: Duration = Duration::from_secs(10);
+
+/// One start of a program that has led to a restart.
+struct Life {
+    time: Range<Duration>,
+    end: String,
+}
+
+/// The first program that has ended too often in a row.
+pub(super) fn crash_loop(session: &Session) -> Option<Finding> {
+    let lives = Some(lives(session)).filter(|all| !all.is_empty())?;
+    let faults = session.faults.records().into_values();
+    let faults: Vec<_> = faults.map(|it| it.started..it.ended.unwrap_or(Duration::MAX)).collect();
+
+    let loops = session.scenario.programs().filter_map(|(process, program)| {
+        let limit = program.restart?.limit;
+        Some((beyond_limit(lives.get(&process.label)?, &faults, limit)?, &process.on, limit))
+    });
+    let (Life { time, end }, node, limit) = loops.min_by_key(|(life, ..)| life.time.end)?;
+    let values = format!(
+        "on `{node}`, {:.3} s into the run: {end}\n\
+         in this run, it has ended {} times in a row without a fault; `restart_limit` allows {limit}",
+        time.end.as_secs_f64(),
+        limit + 1
+    );
+    Some(Finding { values: Some(values), ..finding(Outcome::Fail, EXITED, "a service crashes in a loop") })
+}
+
+/// Says how often each program was restarted, because a restart can hide a bug.
+pub(super) fn note_restarts(session: &Session) {
+    for (label, lives) in lives(session) {
+        let last = lives.last().and_then(|life| life.end.lines().next()).unwrap_or_default();
+        let count = plural(lives.len(), "restart");
+        session.note(format!("{RESTARTED} {count}: `{}`; the last time, {last}", name_text(&label)));
+    }
+}
+
+/// By the label of their program, in order.
+fn lives(session: &Session) -> BTreeMap<String, Vec<Life>> {
+    let mut lives: BTreeMap<String, Vec<Life>> = BTreeMap::new();
+    if session.scenario.programs().all(|(_, program)| program.restart.is_none()) {
+        return lives;
+    }
+
+    let is_restart =
+        |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == Restarting::KIND);
+    for Event { at_ns, kind } in session.shared.recorder.select(&is_restart) {
+        if let EventKind::Recorded { label, value, .. } = kind
+            && let Ok(Restarting { started, end }) = serde_json::from_value(value)
+        {
+            lives.entry(label).or_default().push(Life { time: started..Duration::from_nanos(at_ns), end });
+        }
+    }
+    lives
+}
+
+/// The life with which more than `limit` short ones have followed each other, with no fault during or between them.
+fn beyond_limit<'a>(lives: &'a [Life], faults: &[Range<Duration>], limit: u64) -> Option<&'a Life> {
+    let mut in_a_row = 0;
+    let mut end_before = None;
+    lives.iter().find(|Life { time, .. }| {
+        let since = end_before.replace(time.end).unwrap_or(time.start);
+        let has_met_fault = faults.iter().any(|fault| fault.start <= time.end && since <= fault.end);
+        let has_recovered = time.end.saturating_sub(time.start) >= RECOVERED_AFTER;
+        in_a_row = if has_met_fault || has_recovered { 0 } else { in_a_row + 1 };
+        in_a_row > limit
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_life_or_a_fault_ends_a_row_of_crashes() {
+        let seconds = |time: &Range<u64>| Duration::from_secs(time.start)..Duration::from_secs(time.end);
+        for (lives, fault, found_at) in [
+            (&[0..1, 2..3][..], None, None),
+            (&[0..1, 2..3, 4..13], None, Some(13)),
+            (&[0..1, 2..3, 4..14, 15..16, 17..18], None, None),
+            (&[0..1, 2..3, 6..7], Some(4..5), None),
+            (&[0..1, 2..3, 4..5, 6..7, 8..9], Some(0..2), Some(9)),
+        ] {
+            let all = Vec::from_iter(lives.iter().map(|it| Life { time: seconds(it), end: String::new() }));
+            let found = beyond_limit(&all, fault.as_ref().map(seconds).as_slice(), 2);
+            assert_eq!(found.map(|life| life.time.end.as_secs()), found_at, "{lives:?}");
+        }
+    }
+}

@@ -1,4 +1,5 @@
-//! Names the targets on which the harness can define glibc's functions for sockets, files and threads again.
+//! Names the targets on which the harness can define glibc's functions for sockets, files and threads again, and
+//! those on which it can trace programs.
 
 use std::env;
 
@@ -10,7 +11,10 @@ fn main() {
     let has_assembly = has("ARCH", "x86_64") || has("ARCH", "aarch64");
     if has("OS", "linux") && has("ENV", "gnu") && has_assembly && !has("FEATURE", "crt-static") {
         println!("cargo::rustc-cfg=shared_glibc");
+        if has("ARCH", "x86_64") && env::var_os("CARGO_CFG_REGATTA_PORTABLE").is_none() {
+            println!("cargo::rustc-cfg=traces_programs");
+        }
     }
-    println!("cargo::rustc-check-cfg=cfg(shared_glibc)");
+    println!("cargo::rustc-check-cfg=cfg(shared_glibc, traces_programs)");
     println!("cargo::rerun-if-changed=build.rs");
 }

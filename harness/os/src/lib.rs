@@ -4,11 +4,12 @@
 //!
 //! | Layer | Modules | Job |
 //! |---|---|---|
-//! | the front end | [`system`] | defines functions of the C library again, and turns their calls into calls of the models |
+//! | the front end for linked services | [`system`] | defines functions of the C library again, and turns their calls into calls of the models |
+//! | the front end for programs | [`programs`] | traces unmodified programs, and does the same with their system calls |
 //! | the models | [`sockets`], [`threads`], [`files`] | decide what each call does |
 //! | the real machine | [`platform`], [`allocation`], [`mounts`] | processes, memory and signals of the program itself, and the folders of nodes |
 //!
-//! No model uses `system`, so another front end can drive the same models.
+//! No model uses a front end, so both drive the same models.
 
 pub mod allocation;
 #[cfg_attr(
@@ -18,6 +19,7 @@ pub mod allocation;
 pub mod files;
 pub mod mounts;
 pub mod platform;
+pub mod programs;
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),
     expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")

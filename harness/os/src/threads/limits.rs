@@ -38,6 +38,8 @@ impl Limit {
                     .iter()
                     .for_each(|frame| _ = write!(text, "\n    in {frame}"));
             }
+            // A thread of a program is never asked for its stack.
+            None if self.caller.kernel_id.is_none() => {}
             None => {
                 text +=
                     "\n    its stack is unknown; it may block the signal SIGURG, which asks for the stack";

@@ -8,7 +8,7 @@
 //! | `wait` | what a thread can wait for |
 //! | `scheduler` | decides which thread is next; it does no I/O |
 //! | `preemption` | draws where a thread loses its turn, and how long it starves |
-//! | `turns` | passes the turn between real threads |
+//! | `turns` | passes the turn between real threads, and to the tracer of programs |
 //! | `listing` | says where the threads wait |
 //! | `limits` | a call that is not modelled |
 //! | `frames` | picks the frames of a backtrace that a listing shows |
@@ -28,7 +28,10 @@ mod wait;
 pub use limits::{Holder, Limit};
 pub use preemption::Preemption;
 pub(crate) use preemption::Slice;
-pub(crate) use scheduler::{GroupId, Interruption, Scope, ThreadId, Turn};
+pub use scheduler::GroupId;
+pub(crate) use scheduler::{Interruption, Scope, ThreadId, Turn};
+#[cfg(traces_programs)]
+pub(crate) use turns::TakesTurns;
 pub(crate) use turns::is_scheduling;
 pub use turns::{STATIC_REMEDY, Threads};
 pub(crate) use wait::{Key, Reason, Wait, Wakeup};

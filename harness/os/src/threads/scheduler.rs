@@ -86,6 +86,8 @@ struct Thread {
     state: State,
     /// What it has done at one instant.
     work: Work,
+    /// Whether it belongs to a program. It then shares no lock with the harness, so it can be stopped at any call.
+    is_traced: bool,
 }
 
 enum State {
@@ -118,7 +120,8 @@ impl ThreadId {
 
 impl Scheduler {
     pub(super) fn new(random: Random) -> Self {
-        let simulation = Thread { group: None, state: State::Running, work: Work::default() };
+        let simulation =
+            Thread { group: None, state: State::Running, work: Work::default(), is_traced: false };
         let mut threads = LiteMap::new();
         threads.insert(ThreadId::SIMULATION, simulation);
         Self {
@@ -143,10 +146,20 @@ impl Scheduler {
     /// The new thread is ready.
     pub(super) fn add_thread(&mut self, group: GroupId) -> ThreadId {
         self.last_id.0 += 1;
-        let thread = Thread { group: Some(group), state: State::Ready(None), work: Work::default() };
+        let thread =
+            Thread { group: Some(group), state: State::Ready(None), work: Work::default(), is_traced: false };
         self.threads.insert(self.last_id, thread);
         self.ready.push(self.last_id);
         self.last_id
+    }
+
+    #[cfg(traces_programs)]
+    pub(super) fn mark_traced(&mut self, id: ThreadId) {
+        self.thread(id).is_traced = true;
+    }
+
+    pub(super) fn is_traced(&self, id: ThreadId) -> bool {
+        self.threads.get(&id).is_some_and(|thread| thread.is_traced)
     }
 
     /// A thread has ended, or could not be started.
@@ -268,7 +281,7 @@ impl Scheduler {
         self.now_ns
     }
 
-    /// Whether a thread is delayed that may run.
+    /// Whether a linked thread is delayed that may run.
     pub(super) fn has_delayed(&self) -> bool {
         self.delayed().next().is_some()
     }
@@ -436,12 +449,21 @@ impl Scheduler {
 
     fn delayed(&self) -> impl Iterator<Item = ThreadId> {
         let ids = self.deadlines.iter().map(|(_, id)| *id);
-        ids.filter(|id| matches!(self.threads[id].state, State::Delayed { .. }) && self.may_run(*id))
+        ids.filter(|id| {
+            matches!(self.threads[id].state, State::Delayed { .. })
+                && self.may_run(*id)
+                && !self.is_traced(*id)
+        })
     }
 
     fn may_run(&self, id: ThreadId) -> bool {
         let is_helping = |group| self.settling == Some(Scope::Group(group));
-        self.threads[&id].group.is_none_or(|group| !self.groups[group.0].is_paused || is_helping(group))
+        let thread = &self.threads[&id];
+        // A program that ran on to its next wait could never crash between two calls.
+        if thread.is_traced && self.settling.is_some() {
+            return false;
+        }
+        thread.group.is_none_or(|group| !self.groups[group.0].is_paused || is_helping(group))
     }
 
     fn thread(&mut self, id: ThreadId) -> &mut Thread {

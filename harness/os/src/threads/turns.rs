@@ -2,6 +2,8 @@
 //!
 //! Each thread sleeps at a gate of its own, and opens that of its successor. If no thread is ready, the turn goes back to the
 //! simulation's thread. All state is behind one lock, which no thread holds while it runs other code.
+//!
+//! A thread of a program has no gate. The simulation's thread takes its turns, because only that thread may trace it.
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
@@ -12,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use litemap::LiteMap;
 
 // Not those of parking_lot, whose table of waiting threads a preempted thread may have locked.
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use regatta_types::random::Random;
@@ -33,6 +35,12 @@ thread_local! {
 #[inline]
 pub(crate) fn is_scheduling() -> bool {
     IS_SCHEDULING.get()
+}
+
+/// Runs the threads of programs.
+pub(crate) trait TakesTurns: Send + Sync {
+    /// Runs a thread until it waits, is interrupted or is removed. A thread that does none of these never runs again.
+    fn take_turn(&self, turn: Turn);
 }
 
 /// The threads of all nodes of one simulation.
@@ -69,6 +77,9 @@ struct State {
     /// The first call that is not modelled. Later calls may follow from it.
     limit: Option<Limit>,
     may_probe: bool,
+    tracer: Option<Weak<dyn TakesTurns>>,
+    /// How many calls have woken a thread.
+    wakes: u64,
 }
 
 struct Member {
@@ -114,6 +125,8 @@ impl Threads {
             notes: BTreeSet::new(),
             limit: None,
             may_probe: true,
+            tracer: None,
+            wakes: 0,
         };
         Self {
             state: Mutex::new(state),
@@ -361,6 +374,7 @@ impl Threads {
             }
             let woken = state.scheduler.wake(key, count_max);
             if woken.count > 0 {
+                state.wakes += 1;
                 self.needs_run.store(true, Relaxed);
             }
             if let Some((waker, ended)) = state.turn.map(|turn| turn.thread).zip(woken.ended) {
@@ -377,6 +391,9 @@ impl Threads {
         if state.holder() == id {
             return state;
         }
+        if id == ThreadId::SIMULATION && state.scheduler.is_traced(state.holder()) {
+            return self.sleep(state, id);
+        }
         // Without the lock, for which the successor would have to wait.
         drop(state);
         gate.notify_one();
@@ -391,7 +408,8 @@ impl Threads {
         );
         state.turn = state.scheduler.next();
         state.turns += 1;
-        let actor = if state.spin_of_holder().is_some() { ThreadId::SIMULATION } else { state.holder() };
+        let is_passive = state.spin_of_holder().is_some() || state.scheduler.is_traced(state.holder());
+        let actor = if is_passive { ThreadId::SIMULATION } else { state.holder() };
         self.gate(state, actor)
     }
 
@@ -407,6 +425,8 @@ impl Threads {
                 gate.wait(state).unwrap_or_else(PoisonError::into_inner)
             } else if let Some(spin) = state.spin_of_holder() {
                 uncounted(|| self.act_for_spinner(state, spin))
+            } else if state.scheduler.is_traced(state.holder()) {
+                uncounted(|| self.act_for_traced(state))
             } else {
                 self.watch(state)
             };
@@ -428,6 +448,30 @@ impl Threads {
                 state.member(id).spin = None;
                 state.member(id).gate.notify_one();
             }
+        }
+        state
+    }
+
+    /// The simulation's thread takes the turn of a thread of a program, and passes it on.
+    fn act_for_traced<'a>(&'a self, state: Locked<'a>) -> Locked<'a> {
+        let state = self.await_predecessor(state);
+        let turn = state.own_turn();
+        let tracer = state.tracer.as_ref().and_then(Weak::upgrade);
+        // The calls of the program wake other threads, which takes the lock.
+        drop(state);
+        if let Some(tracer) = tracer {
+            tracer.take_turn(turn);
+        }
+
+        let mut state = self.lock();
+        if state.scheduler.is_running(turn.thread) {
+            state
+                .scheduler
+                .wait(turn.thread, Wait { keys: Vec::new(), deadline_ns: None, reason: Reason::Sleep });
+        }
+        let gate = self.choose_next(&mut state);
+        if !Arc::ptr_eq(&gate, &self.simulation_gate) {
+            gate.notify_one();
         }
         state
     }
@@ -458,6 +502,61 @@ impl Threads {
 
     fn gate(&self, state: &State, id: ThreadId) -> Arc<Condvar> {
         state.members.get(&id).map_or(&self.simulation_gate, |member| &member.gate).clone()
+    }
+}
+
+/// For the tracer of programs. None of these passes the turn on.
+#[cfg(traces_programs)]
+impl Threads {
+    pub(crate) fn set_tracer(&self, tracer: Weak<dyn TakesTurns>) {
+        self.with(|mut state| state.tracer = Some(tracer));
+    }
+
+    /// The new thread is ready. A listing shows it only if it has a name.
+    pub(crate) fn add_traced(&self, group: GroupId, name: Option<String>) -> ThreadId {
+        let id = self.add_thread(group);
+        self.with(|mut state| {
+            state.scheduler.mark_traced(id);
+            state.wakes += 1;
+            match name {
+                Some(_) => state.member(id).name = name,
+                None => _ = state.members.remove(&id),
+            }
+        });
+        id
+    }
+
+    pub(crate) fn remove_traced(&self, id: ThreadId) {
+        self.with(|mut state| {
+            // The scheduler has forgotten the thread if its group has ended.
+            if state.scheduler.is_traced(id) {
+                state.scheduler.remove_thread(id);
+            }
+            state.members.remove(&id);
+        });
+    }
+
+    pub(crate) fn wait_traced(&self, id: ThreadId, wait: Wait) {
+        self.with(|mut state| state.scheduler.wait(id, wait));
+    }
+
+    pub(crate) fn interrupt_traced(&self, id: ThreadId, why: Interruption) {
+        self.with(|mut state| state.scheduler.interrupt(id, why));
+    }
+
+    /// How many calls have woken a thread, or have started a thread of a program.
+    pub(crate) fn wakes(&self) -> u64 {
+        self.with(|state| state.wakes)
+    }
+
+    /// What a report calls a thread.
+    pub(crate) fn name_of(&self, id: ThreadId) -> String {
+        self.with(|mut state| listing::name(state.member(id).name.as_deref()))
+    }
+
+    /// Only the first limit of a run is kept.
+    pub(crate) fn set_limit(&self, limit: Limit) {
+        self.with(|mut state| _ = state.limit.get_or_insert(limit));
     }
 }
 
@@ -514,10 +613,10 @@ impl Threads {
     }
 
     /// A thread can only trace its own stack, so this asks it to. The thread that runs cannot be asked, nor can a thread
-    /// in a signal handler, because tracing allocates.
+    /// in a signal handler, because tracing allocates, nor a thread of a program.
     fn backtrace<'a>(&'a self, mut state: Locked<'a>, id: ThreadId) -> (Locked<'a>, Option<Backtrace>) {
-        let is_running = state.holder() == id;
-        let Some(member) = state.members.get_mut(&id).filter(|it| !is_running && it.spin.is_none()) else {
+        let can_answer = state.holder() != id && !state.scheduler.is_traced(id);
+        let Some(member) = state.members.get_mut(&id).filter(|it| can_answer && it.spin.is_none()) else {
             return (state, None);
         };
         member.wants_backtrace = true;

@@ -18,6 +18,12 @@ pub(crate) enum Key {
     FileLocks,
     /// The end of a thread.
     End(ThreadId),
+    /// Whatever concerns only this thread of a program, such as a signal.
+    #[cfg(traces_programs)]
+    Traced(ThreadId),
+    /// A change of any semaphore or message queue of System V.
+    #[cfg(traces_programs)]
+    SystemV,
 }
 
 #[derive(Debug, Clone)]
@@ -36,6 +42,8 @@ pub(crate) enum Reason {
     Lock,
     /// The same, for an address within a `static`.
     StaticLock,
+    #[cfg(traces_programs)]
+    Child,
     Descriptor,
     Events,
     FileLock,
@@ -58,6 +66,8 @@ impl Reason {
         match self {
             Self::Lock => "waits for a lock, a channel or work",
             Self::StaticLock => "waits for a lock in a `static`",
+            #[cfg(traces_programs)]
+            Self::Child => "waits for a child process",
             Self::Descriptor => "waits for a socket or a pipe",
             Self::Events => "waits for events",
             Self::FileLock => "waits for the lock of a file",

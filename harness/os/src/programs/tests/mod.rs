@@ -1,0 +1,11 @@
+//! Runs real programs in a tiny world.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `rig` | that world |
+//! | `probe` | compares the answers to many calls with those of Linux |
+//! | `tracer` | time, replay, faults and limits |
+
+mod probe;
+mod rig;
+mod tracer;

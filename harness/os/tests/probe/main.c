@@ -1,0 +1,33 @@
+// `probe PART` makes many system calls, and prints their results. It must print the same in a simulation as on Linux.
+#include "probe.h"
+
+// A test links only the part that it runs.
+__attribute__((weak)) void probe_processes(void), probe_signals(void), probe_time(void), probe_descriptors(void),
+    probe_sockets(void), probe_files(void);
+
+static const struct {
+    const char *name;
+    void (*run)(void);
+} PARTS[] = {
+    {"processes", probe_processes},     {"signals", probe_signals}, {"time", probe_time},
+    {"descriptors", probe_descriptors}, {"sockets", probe_sockets}, {"files", probe_files},
+};
+
+long show(const char *text, long value) {
+    int error = errno;
+    printf("%s = %ld %s\n", text, value, value == -1 && error ? strerrorname_np(error) : "");
+    errno = error;
+    return value;
+}
+
+int main(int count, char **arguments) {
+    // A child must not inherit lines that are still buffered.
+    setlinebuf(stdout);
+    for (size_t index = 0; count == 2 && index < sizeof PARTS / sizeof *PARTS; index++) {
+        if (PARTS[index].run && strcmp(PARTS[index].name, arguments[1]) == 0) {
+            PARTS[index].run();
+            return 0;
+        }
+    }
+    return 2;
+}

@@ -1,0 +1,20 @@
+// What the parts of the probe share. A part prints only what is equal on every Linux, at any speed and for any user.
+#pragma once
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+// Prints an expression and its value, with the name of the error for -1. Returns the value.
+#define SHOW(...) show(#__VA_ARGS__, (errno = 0, (long)(__VA_ARGS__)))
+// No program has memory at this address.
+#define BAD ((void *)8)
+
+long show(const char *text, long value);

@@ -34,7 +34,10 @@ mod tests;
 #[cfg(traces_programs)]
 mod tracer;
 
-pub use self::api::{CORES, ChildId, Command, Executable, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER, Unsupported};
+pub use self::api::{
+    CORES, ChildId, Command, Executable, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER,
+    Unsupported,
+};
 pub use self::handle::{Programs, support};
 pub use self::layout::{DATA, Layout, PROJECT};
 #[cfg(traces_programs)]

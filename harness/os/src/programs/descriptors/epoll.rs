@@ -115,7 +115,7 @@ pub(super) fn wait(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) -
 
     // Events may come in any order. A seeded one also lets no source starve when there is room for few.
     if found.len() > 1 {
-        descriptors.system.random().shuffle(&mut found);
+        call.random.shuffle(&mut found);
     }
     let events =
         found.iter().take(room).map(|it| epoll_event { events: it.events, u64: it.registration.token });

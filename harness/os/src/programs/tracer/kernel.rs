@@ -39,7 +39,7 @@ pub(crate) struct Kernel {
     pub(super) processor: Processor,
     pub(super) launcher: Launcher,
     pub(super) watch: Watch,
-    random: Random,
+    pub(crate) random: Random,
     last_id: u64,
     _pinned: Option<Pinned>,
 }

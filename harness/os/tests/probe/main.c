@@ -20,6 +20,12 @@ long show(const char *text, long value) {
     return value;
 }
 
+pid_t fork_or_exit(void) {
+    pid_t child = fork();
+    if (child < 0) exit(1);
+    return child;
+}
+
 int main(int count, char **arguments) {
     // A child must not inherit lines that are still buffered.
     setlinebuf(stdout);

@@ -18,3 +18,5 @@
 #define BAD ((void *)8)
 
 long show(const char *text, long value);
+// Never returns -1, which `kill` would take for all processes.
+pid_t fork_or_exit(void);

@@ -1,10 +1,15 @@
 //! Time, replay, faults and limits.
 
 use std::env::var;
+use std::io::ErrorKind;
+use std::os::unix::process::ExitStatusExt as _;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::rig::{Rig, assert_same_lines};
-use crate::programs::Settings;
+use tempfile::TempDir;
+
+use super::rig::{Rig, assert_same_lines, compile};
+use crate::programs::{ChildId, MachineId, PROJECT, Settings};
 
 /// To try a program by hand, set `SCRIPT`, and perhaps `SEED`, `PROJECT`, `TRACE` (a file), `STARVE` or `LEAVE_CPUID`.
 #[test]
@@ -44,3 +49,153 @@ fn a_script_repeats_from_its_seed() {
     });
     assert_same_lines(&first, &second);
 }
+
+#[test]
+fn chance_follows_the_seed() {
+    let guest = Guest::build();
+    let [first, again, other] = [1, 1, 2].map(|seed| {
+        let mut rig = Rig::new(seed);
+        let (_, child) = guest.start(&mut rig, "chance");
+        (rig.finish(child).stdout, rig.programs.digest())
+    });
+    assert_eq!(first, again);
+    assert!(first.0 != other.0 && first.1 != other.1);
+}
+
+#[test]
+fn a_thread_that_waits_without_a_call_lets_time_pass_and_repeats() {
+    let guest = Guest::build();
+    for act in ["spin", "poll"] {
+        let [first, second] = [(); 2].map(|()| {
+            let mut rig = Rig::new(1);
+            let (_, child) = guest.start(&mut rig, act);
+            assert!(rig.finish(child).status.success());
+            rig.programs.trace()
+        });
+        assert_eq!(first.contains("spins at"), act == "spin");
+        assert_same_lines(&first, &second);
+    }
+}
+
+#[test]
+fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
+    let guest = Guest::build();
+    for (act, name) in
+        [("count", "a loop that computes"), ("unknown", "number 999"), ("io_uring", "`io_uring_setup`")]
+    {
+        let mut rig =
+            Rig::with(1, Settings { computing_max: Some(Duration::from_millis(300)), ..Settings::default() });
+        let (_, child) = guest.start(&mut rig, act);
+        rig.run_for(SECOND);
+
+        let limit = rig.programs.limit().unwrap();
+        assert!(limit.call.contains(name), "{limit:?}");
+        assert_eq!(limit.stack(), "the thread `guest 2` on `a` has made the call");
+        assert_eq!(rig.status(child), None);
+        assert!(!rig.programs.trace().contains("spins at"));
+    }
+}
+
+#[test]
+fn the_main_thread_takes_a_signal_for_its_process() {
+    let guest = Guest::build();
+    for seed in 0..6 {
+        let mut rig = Rig::new(seed);
+        let (_, child) = guest.start(&mut rig, "signal");
+        assert!(rig.finish(child).status.success(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_jump_of_the_clock_ends_a_wait_for_a_time_of_day_but_no_other_sleep() {
+    let guest = Guest::build();
+    let mut rig = Rig::new(1);
+    let (machine, until_tomorrow) = guest.start(&mut rig, "tomorrow");
+    let sleeper = rig.spawn(machine, &["sleep", "100"]);
+    rig.run_for(SECOND);
+
+    rig.wall_offset_ns.fetch_add(86_400 * 1_000_000_000, Relaxed);
+    rig.programs.clock_has_changed(machine);
+    for (child, seconds) in [(until_tomorrow, 1), (sleeper, 100)] {
+        assert!(rig.finish(child).status.success());
+        assert_eq!(rig.now().as_secs(), seconds);
+    }
+}
+
+#[test]
+fn a_stopped_or_paused_program_stands_still_and_its_sleep_keeps_its_deadline() {
+    let mut rig = Rig::new(1);
+    let [a, b] = ["a", "b"].map(|name| rig.boot(name));
+    let [stopped, paused] = [a, b].map(|machine| rig.spawn(machine, &["sh", "-c", "sleep 5; exit 3"]));
+    rig.run_for(SECOND);
+
+    rig.programs.signal(stopped, libc::SIGSTOP);
+    rig.programs.pause(b, true);
+    rig.run_for(9 * SECOND);
+    assert_eq!([rig.status(stopped), rig.status(paused)], [None; 2]);
+
+    rig.programs.signal(stopped, libc::SIGCONT);
+    rig.programs.pause(b, false);
+    assert_eq!([stopped, paused].map(|child| rig.finish(child).status.code()), [Some(3); 2]);
+    assert_eq!(rig.now().as_secs(), 10);
+}
+
+#[test]
+fn a_signal_reaches_the_group_of_a_command_and_a_shutdown_leaves_no_process() {
+    let mut rig = Rig::new(1);
+    let machine = rig.boot("a");
+    let child = rig.spawn(machine, &["sh", "-c", "setsid sleep 100 & sleep 100 & wait"]);
+    rig.run_for(SECOND);
+    assert!(rig.programs.has_processes(child));
+
+    rig.programs.signal(child, libc::SIGTERM);
+    assert_eq!(rig.finish(child).status.signal(), Some(libc::SIGTERM));
+    assert!(!rig.programs.has_processes(child));
+    assert!(rig.programs.memory_kib(machine) > 0, "the process that has left the group lives on");
+
+    rig.programs.shut_down();
+    let flags = libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
+    // SAFETY: the status may be null.
+    assert_eq!(
+        unsafe { libc::waitpid(-1, std::ptr::null_mut(), flags) },
+        -1,
+        "no child and no tracee is left"
+    );
+    assert!(rig.programs.executables().iter().any(|it| it.path.ends_with("setsid") && it.hash != 0));
+}
+
+#[test]
+fn a_command_that_cannot_start_says_why() {
+    let mut rig = Rig::new(1);
+    let machine = rig.boot("a");
+    let long = "x".repeat(5 << 20);
+    for (arguments, kind) in [
+        (&["no-such-program"][..], ErrorKind::NotFound),
+        (&["/etc/hosts"], ErrorKind::PermissionDenied),
+        (&["true", "a\0b"], ErrorKind::InvalidInput),
+        (&["true", &long], ErrorKind::ArgumentListTooLong),
+    ] {
+        assert_eq!(rig.try_spawn(machine, arguments).unwrap_err().kind(), kind);
+    }
+    assert!(rig.run(machine, &["true"]).status.success());
+
+    rig.programs.kill(machine);
+    assert_eq!(rig.try_spawn(machine, &["true"]).unwrap_err().to_string(), "its node is down");
+}
+
+/// The program in `tests/guest`.
+struct Guest(TempDir);
+
+impl Guest {
+    fn build() -> Self {
+        Self(compile("guest", &["main"]))
+    }
+
+    fn start(&self, rig: &mut Rig, act: &str) -> (MachineId, ChildId) {
+        rig.project = self.0.path().to_owned();
+        let machine = rig.boot("a");
+        (machine, rig.spawn(machine, &[&format!("{PROJECT}/guest"), act]))
+    }
+}
+
+const SECOND: Duration = Duration::from_secs(1);

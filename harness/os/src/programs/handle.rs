@@ -82,7 +82,7 @@ impl Programs {
 
     /// The wall clock of a machine has jumped, so a wait for a time of day may be over.
     pub fn clock_has_changed(&self, machine: MachineId) {
-        self.with(|tracer| tracer.kernel.follow_wall_clock(machine));
+        self.with(|tracer| tracer.clock_has_changed(machine));
     }
 
     /// The resident memory of a machine's processes. It is real, so it differs between runs.

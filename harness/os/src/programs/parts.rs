@@ -27,7 +27,7 @@ impl Parts {
         init: &mut Puppet,
     ) -> io::Result<()> {
         self.files.boot(kernel, machine, init)?;
-        self.descriptors.boot(kernel, machine, init)
+        super::sockets::boot(kernel, machine, init)
     }
 
     /// The first process of a command is about to execute its program.
@@ -41,8 +41,8 @@ impl Parts {
         self.descriptors.spawn(kernel, process, child, puppet)
     }
 
-    pub(super) fn fork(&mut self, kernel: &mut Kernel, parent: ProcessId, child: ProcessId) {
-        self.descriptors.fork(kernel, parent, child);
+    pub(super) fn fork(&mut self, parent: ProcessId, child: ProcessId) {
+        self.descriptors.fork(parent, child);
     }
 
     /// A process has a new program.
@@ -56,8 +56,7 @@ impl Parts {
     }
 
     /// A machine ends, after all its processes. Its boot may have failed.
-    pub(super) fn halt(&mut self, kernel: &mut Kernel, machine: MachineId) {
-        self.descriptors.halt(kernel, machine);
+    pub(super) fn halt(&mut self, machine: MachineId) {
         self.files.halt(machine);
     }
 

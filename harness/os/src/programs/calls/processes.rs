@@ -53,7 +53,7 @@ fn clone(call: &mut Call<'_>, parts: &mut Parts, flags: i32) -> Outcome {
             call.process_mut(child).signals.fault_action = call.own_process().signals.fault_action;
             call.process_mut(child).is_dumpable = call.own_process().is_dumpable;
             call.process_mut(child).vfork_parent = has(libc::CLONE_VFORK).then_some(thread);
-            parts.fork(call, process, child);
+            parts.fork(process, child);
             call.process(child).threads[0]
         };
         if has(libc::CLONE_CHILD_CLEARTID) {

@@ -190,6 +190,11 @@ impl<'a> Call<'a> {
         state.downcast_mut().expect("a call has one type of state")
     }
 
+    /// That value, if the call has one of this type.
+    pub(crate) fn existing_state<T: Any>(&self) -> Option<&T> {
+        self.kernel.thread(self.thread).attempt.state.as_ref()?.downcast_ref()
+    }
+
     /// When a timeout ends that has begun with the call.
     pub(crate) fn deadline_after(&self, timeout: Option<Duration>) -> Option<u64> {
         let timeout_ns = u64::try_from(timeout?.as_nanos()).unwrap_or(u64::MAX);

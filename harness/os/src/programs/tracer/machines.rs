@@ -29,9 +29,16 @@ impl Tracer {
         }
         self.settle();
 
-        self.parts.halt(&mut self.kernel, machine);
+        self.parts.halt(machine);
         if let Some(Machine { init: Some(mut init), .. }) = self.kernel.machines.remove(&machine) {
             init.kill();
+        }
+    }
+
+    pub(crate) fn clock_has_changed(&mut self, machine: MachineId) {
+        if self.kernel.machines.contains_key(&machine) {
+            self.kernel.follow_wall_clock(machine);
+            self.parts.descriptors.clock_has_changed(&mut self.kernel, machine);
         }
     }
 

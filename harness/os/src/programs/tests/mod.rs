@@ -5,8 +5,10 @@
 //! | `rig` | that world |
 //! | `probe` | compares the answers to many calls with those of Linux |
 //! | `network` | sockets between machines, and descriptors under faults |
+//! | `disks` | power cuts, failing disks and mounts |
 //! | `tracer` | time, replay, faults and limits |
 
+mod disks;
 mod network;
 mod probe;
 mod rig;

@@ -24,6 +24,7 @@ use crate::threads::{Preemption, Threads};
 pub(super) struct Rig {
     pub(super) programs: Arc<Programs>,
     pub(super) files: Arc<Files>,
+    pub(super) writes: Arc<Writes>,
     /// The folder that later machines see as the project.
     pub(super) project: PathBuf,
     /// Whether the threads of later machines are also preempted at calls, and starve.
@@ -66,11 +67,13 @@ impl Rig {
         NODES.iter().for_each(|name| system.sockets().stack.hosts.add(name));
 
         let folder = tempfile::tempdir().unwrap();
-        let files = Files::new(FileSystem::Linux, true, seed, Arc::<Writes>::default());
+        let writes = Arc::<Writes>::default();
+        let files = Files::new(FileSystem::Linux, true, seed, writes.clone());
         files.set_root(folder.path());
         Self {
             programs: Programs::new(system.clone(), threads.clone(), files.clone(), seed, settings).unwrap(),
             files,
+            writes,
             project: PathBuf::new(),
             is_seeded: false,
             wall_offset_ns: Arc::new(START_UNIX_NS.into()),

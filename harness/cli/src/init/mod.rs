@@ -200,10 +200,14 @@ impl Plan {
 
         let place = place_of(package.folder());
         let explore = format!("Run `regatta explore`{place}. Its first build takes some minutes.");
-        writeln!(terminal.out, "\nNext:");
-        for (number, step) in (1..).zip(self.steps.iter().chain([&explore])) {
-            writeln!(terminal.out, "{number}. {}", step.replace('\n', "\n   "));
-        }
+        list_steps(self.steps.iter().chain([&explore]), terminal);
+    }
+}
+
+fn list_steps<'a>(steps: impl IntoIterator<Item = &'a String>, terminal: &mut Terminal<'_>) {
+    writeln!(terminal.out, "\nNext:");
+    for (number, step) in (1..).zip(steps) {
+        writeln!(terminal.out, "{number}. {}", step.replace('\n', "\n   "));
     }
 }
 

@@ -65,11 +65,14 @@ impl ProgramArgs {
             writeln!(terminal.err, "warning: {warning}");
         }
         let place = super::place_of(&program.folder);
-        writeln!(
-            terminal.out,
-            "\nNext:\n\
-             1. Check `command` in that file. It starts in an empty folder, and must listen at 0.0.0.0:{port}.\n\
-             2. Run `regatta run`{place}, and then `regatta explore`, which adds faults."
+        super::list_steps(
+            &[
+                format!(
+                    "Check `command` in that file. It starts in an empty folder, and must listen at 0.0.0.0:{port}."
+                ),
+                format!("Run `regatta run`{place}, and then `regatta explore`, which adds faults."),
+            ],
+            terminal,
         );
         Some(exit::PASS)
     }
@@ -198,7 +201,8 @@ const ONLY_READ: [&str; 20] = [
 
 const SERVER: &str = r#"# `regatta run` runs this file as it is. `regatta explore` adds crashes, power cuts, pauses and network faults.
 about       = "The service keeps running, and recovers from faults."
-worlds      = ["sim", "namespace"]
+# `sim` replays a failure exactly, and needs Linux on x86-64. `namespace` runs in real time.
+worlds      = ["sim"]
 disk_faults = ["power-cut"]
 
 [[node]]

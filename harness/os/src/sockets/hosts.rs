@@ -57,6 +57,10 @@ impl Hosts {
         self.isolated.insert(host);
     }
 
+    pub(super) fn is_isolated(&self, host: NodeIndex) -> bool {
+        self.isolated.contains(&host)
+    }
+
     fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
         let IpAddr::V4(ip) = ip else { return None };
         let index = ip.to_bits().checked_sub(FIRST_ADDRESS.to_bits())? as usize;

@@ -36,6 +36,15 @@ static void visit(const char *host) {
     if (say(connect(client, found->ai_addr, found->ai_addrlen)) == 0) say(read(client, bytes, 1));
 }
 
+static void visit_self(void) {
+    int listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    struct sockaddr own;
+    listen(listener, 1);
+    getsockname(listener, &own, &(socklen_t){sizeof own});
+    connect(socket(AF_INET, SOCK_STREAM, 0), &own, sizeof own);
+    say(accept(listener, NULL, NULL) < 0 ? -1 : 0);
+}
+
 static void visit_path(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     strcpy(address.sun_path, path);
@@ -76,6 +85,7 @@ int main(int count, char **arguments) {
     const char *role = arguments[1];
     if (strcmp(role, "serve") == 0) serve();
     if (strcmp(role, "visit") == 0) visit(arguments[2]);
+    if (strcmp(role, "visit-self") == 0) visit_self();
     if (strcmp(role, "visit-path") == 0) visit_path(arguments[2]);
     if (strcmp(role, "addresses") == 0) list_addresses();
     if (strcmp(role, "replaced") == 0) read_while_replaced();

@@ -118,11 +118,10 @@ pub(crate) fn send(
                 return wait.or_else(|error| cut_short(call, error));
             }
             Err(error) => {
-                if error == Errno::PIPE && description.is_stream() && !message.has(libc::MSG_NOSIGNAL) {
-                    // After some bytes, a socket returns their count without a signal.
-                    if *call.progress() == 0 || description.is_pipe() {
-                        call.raise(libc::SIGPIPE);
-                    }
+                // After some bytes, a socket returns their count without a signal.
+                let signals = description.is_pipe() || description.is_stream() && *call.progress() == 0;
+                if error == Errno::PIPE && signals && !message.has(libc::MSG_NOSIGNAL) {
+                    call.raise(libc::SIGPIPE);
                 }
                 return cut_short(call, error);
             }

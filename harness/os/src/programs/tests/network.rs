@@ -38,6 +38,12 @@ fn a_machine_has_its_own_localhost_and_lists_the_address_of_its_node() {
 }
 
 #[test]
+fn a_connection_within_a_machine_can_be_accepted_as_soon_as_connect_returns() {
+    let (mut rig, [machine, _], _built) = two_machines();
+    assert_eq!(run(&mut rig, machine, &["visit-self"]), "0\n");
+}
+
+#[test]
 fn a_unix_socket_outside_of_the_run_is_refused_and_named() {
     let (mut rig, [machine, _], built) = two_machines();
     let outside = UnixDatagram::bind(built.path().join("outside")).unwrap();

@@ -13,9 +13,26 @@ impl Stack {
     pub fn handle_packet(&mut self, packet: &Packet) {
         match &packet.body {
             _ if !self.hosts.has_power(packet.to_host) => {}
+            Body::Tcp(segment) if self.ends_own_handshake(packet, segment) => {
+                let before = self.output.len();
+                self.handle_segment(packet, segment);
+                for output in self.output.split_off(before) {
+                    match output {
+                        Output::Send(answer) => self.handle_packet(&answer),
+                        other => self.output.push(other),
+                    }
+                }
+            }
             Body::Tcp(segment) => self.handle_segment(packet, segment),
             Body::Udp(_) | Body::PortUnreachable => self.handle_datagram(packet),
         }
+    }
+
+    /// Whether this lets a `connect` within an isolated host succeed. Its answer then arrives at once: on Linux, the listener
+    /// has such a connection as soon as the client has, and programs that connect to themselves rely on that.
+    fn ends_own_handshake(&self, packet: &Packet, segment: &Segment) -> bool {
+        let is_second = segment.header.is_syn && segment.header.acknowledged.is_some();
+        is_second && packet.from_host == packet.to_host && self.hosts.is_isolated(packet.to_host)
     }
 
     fn handle_segment(&mut self, packet: &Packet, segment: &Segment) {

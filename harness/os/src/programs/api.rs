@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -72,15 +71,6 @@ pub struct MachineId(pub(super) u64);
 /// Numbers the commands of a run. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChildId(pub(super) u64);
-
-/// A program that has run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Executable {
-    /// Within its machine.
-    pub path: PathBuf,
-    /// Of its bytes. It tells versions apart, but is not cryptographic.
-    pub hash: u64,
-}
 
 /// Why this computer cannot run programs in a simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll};
@@ -9,7 +10,7 @@ use std::thread;
 
 use super::host::try_tracing;
 use super::tracer::{Kernel, Report, Tracer};
-use super::{ChildId, Command, Executable, MachineId, MachineSpec, Parts, Settings, Unsupported};
+use super::{ChildId, Command, MachineId, MachineSpec, Parts, Settings, Unsupported};
 use crate::allocation::uncounted;
 use crate::files::Files;
 use crate::system::{Simulated, real};
@@ -173,9 +174,9 @@ impl Programs {
         self.report.trace().to_string()
     }
 
-    /// The programs that have run. This reads their files.
-    pub fn executables(&self) -> Vec<Executable> {
-        real(|| self.report.executables())
+    /// The programs that have run, by their paths within their machines.
+    pub fn executables(&self) -> Vec<PathBuf> {
+        self.report.executables()
     }
 
     /// What limits the worth of the run, each as a sentence.

@@ -35,8 +35,7 @@ mod tests;
 mod tracer;
 
 pub use self::api::{
-    CORES, ChildId, Command, Executable, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER,
-    Unsupported,
+    CORES, ChildId, Command, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER, Unsupported,
 };
 pub use self::handle::{Programs, support};
 pub use self::layout::{DATA, Layout, PROJECT};

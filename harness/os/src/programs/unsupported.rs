@@ -3,11 +3,12 @@
 #![expect(missing_docs, reason = "`handle` describes the same items")]
 
 use std::io;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use super::{ChildId, Command, Executable, MachineId, MachineSpec, Settings, Unsupported};
+use super::{ChildId, Command, MachineId, MachineSpec, Settings, Unsupported};
 use crate::files::Files;
 use crate::system::Simulated;
 use crate::threads::{Limit, Threads};
@@ -101,7 +102,7 @@ impl Programs {
         match *self {}
     }
 
-    pub fn executables(&self) -> Vec<Executable> {
+    pub fn executables(&self) -> Vec<PathBuf> {
         match *self {}
     }
 

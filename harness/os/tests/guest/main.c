@@ -42,6 +42,15 @@ int main(int count, char **arguments) {
     } else if (strcmp(act, "count") == 0) {
         // The counter shows in no register.
         for (;;) __atomic_fetch_add(&flag, 1, __ATOMIC_RELAXED);
+    } else if (strcmp(act, "compute") == 0) {
+        signal(SIGTRAP, note_thread);
+        sighold(SIGTRAP);
+        // Some of these rounds are long enough for a look, on a fast processor and on a slow one.
+        for (long length = 1 << 20; length <= 1 << 26; length *= 2) {
+            for (flag = 0; flag < length; flag++) {}
+            syscall(SYS_time, NULL);
+        }
+        return signal(SIGTRAP, SIG_DFL) != note_thread;
     } else if (strcmp(act, "signal") == 0) {
         signal(SIGUSR1, note_thread);
         pthread_create(&thread, NULL, signal_process, NULL);

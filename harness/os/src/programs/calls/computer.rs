@@ -6,8 +6,8 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::UPTIME_NS;
-use crate::programs::host::PAGE_BYTES;
-use crate::programs::{Buffer, CORES, Call, MEMORY_BYTES, Memory, Next, Outcome, Parts, Rule, rules};
+use crate::programs::host::{ARCH_SET_CPUID, PAGE_BYTES};
+use crate::programs::{Buffer, CORES, Call, MEMORY_BYTES, Memory, Next, Only, Outcome, Parts, Rule, rules};
 
 pub(super) const RULES: &[Rule] = rules![
     SYS_getrandom(Hex, Size, Flags) => getrandom,
@@ -15,6 +15,8 @@ pub(super) const RULES: &[Rule] = rules![
     SYS_getrusage(Int, Hex) => getrusage,
     SYS_times(Hex) => times,
     SYS_mincore(Hex, Size, Hex) => mincore,
+    // As on a processor that cannot trap `cpuid`. The trap is the tracer's.
+    SYS_arch_prctl(Flags) if Only::OneOf(0, &[ARCH_SET_CPUID as u32]) => |_, _| Err(Errno::NODEV),
     SYS_getcpu(Hex, Hex) => getcpu,
     SYS_sched_getaffinity(Int, Int, Hex) => affinity,
     // The groups of the real user have no ids in a machine.

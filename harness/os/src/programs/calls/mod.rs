@@ -56,6 +56,7 @@ pub(super) const PASSED: &[c_long] = &[
     libc::SYS_membarrier,
     libc::SYS_shmat,
     libc::SYS_shmdt,
+    libc::SYS_process_vm_readv,
     // Ids, which the namespaces of the machine fix.
     libc::SYS_getpid,
     libc::SYS_gettid,
@@ -87,7 +88,6 @@ pub(super) const PASSED: &[c_long] = &[
     libc::SYS_msgget,
     libc::SYS_uname,
     // Its settings.
-    libc::SYS_arch_prctl,
     libc::SYS_set_robust_list,
     libc::SYS_get_robust_list,
     libc::SYS_getrlimit,

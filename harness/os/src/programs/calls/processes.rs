@@ -28,8 +28,9 @@ pub(super) const RULES: &[Rule] = rules![
 fn clone(call: &mut Call<'_>, parts: &mut Parts, flags: i32) -> Outcome {
     let Call { thread, process, machine, arguments, number, .. } = *call;
     let has = |flag: i32| flags & flag != 0;
-    // The tracer keeps one table of descriptors for each process, and one set of namespaces for each machine.
-    if has(UNMODELLED_FLAGS) || has(libc::CLONE_FILES) != has(libc::CLONE_THREAD) {
+    // The tracer keeps descriptors and private futexes for each process, and one set of namespaces for each machine.
+    let shares_memory = has(libc::CLONE_VM) && !has(libc::CLONE_THREAD | libc::CLONE_VFORK);
+    if has(UNMODELLED_FLAGS) || shares_memory || has(libc::CLONE_FILES) != has(libc::CLONE_THREAD) {
         return Ok(Next::Limit(format!("`clone` with the flags {flags:#x}")));
     }
 

@@ -73,6 +73,6 @@ static PATCHES: LazyLock<Vec<Patch>> = LazyLock::new(|| {
 });
 
 /// From arch_prctl(2). Each `execve` undoes it.
-pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
+pub(crate) const ARCH_SET_CPUID: u64 = 0x1012;
 /// `__USER_CS` of Linux.
 const CODE_SEGMENT_64: u64 = 0x33;

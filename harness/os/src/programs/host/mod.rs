@@ -29,7 +29,7 @@ mod status;
 mod watch;
 
 pub(crate) use self::filter::{Filter, Only};
-pub(crate) use self::image::prepare_image;
+pub(crate) use self::image::{ARCH_SET_CPUID, prepare_image};
 pub(crate) use self::launcher::{Launcher, try_tracing};
 pub(crate) use self::memory::{Buffer, Memory, Plain, bytes_of};
 pub(crate) use self::page::{CLOCKS, PAGE_BYTES, SYSCALL_ADDRESS, SharedPage};

@@ -20,6 +20,8 @@ pub(crate) struct Puppet {
     registers: Registers,
     /// How much of its room for arguments is in use.
     placed_bytes: u64,
+    /// Whether it has been killed from outside the run.
+    is_lost: bool,
 }
 
 /// An argument of [`Puppet::call`].
@@ -33,11 +35,17 @@ pub(crate) enum Argument<'a> {
 impl Puppet {
     /// The process runs [`executable`], and is in no call.
     pub(super) fn new(tracee: Tracee) -> Self {
-        Self { tracee, registers: Registers { rip: SYSCALL_ADDRESS, ..tracee.registers() }, placed_bytes: 0 }
+        Self {
+            tracee,
+            registers: Registers { rip: SYSCALL_ADDRESS, ..tracee.registers() },
+            placed_bytes: 0,
+            is_lost: false,
+        }
     }
 
     /// Makes a call, which must not block.
     pub(crate) fn call(&mut self, number: c_long, arguments: &[Argument<'_>]) -> Result<u64> {
+        self.check()?;
         let values = arguments.iter().map(|argument| match *argument {
             Argument::Number(number) => Ok(number),
             Argument::Text(text) => self.place(text),
@@ -60,6 +68,7 @@ impl Puppet {
 
     /// Starts a copy of the process, with these flags of `clone`.
     pub(crate) fn fork(&mut self, flags: i32) -> Result<Self> {
+        self.check()?;
         self.tracee.enter(self.registers, libc::SYS_clone, &[(flags | libc::SIGCHLD) as u64])?;
         let child = self.tracee.run_to_boundary()?;
         self.tracee.result()?;
@@ -75,8 +84,17 @@ impl Puppet {
     /// Ends the process. If it is an `init`, the tracer must have reaped all other processes of its machine.
     pub(crate) fn kill(&mut self) {
         self.reap_children();
-        self.tracee.signal_process(libc::SIGKILL);
+        // The id of a lost process may belong to another process by now.
+        if self.check().is_ok() {
+            self.tracee.signal_process(libc::SIGKILL);
+        }
         self.tracee.reap();
+    }
+
+    /// A killed `init` must not be resumed, because it would wait until the tracer had reaped its whole machine.
+    fn check(&mut self) -> Result<()> {
+        self.is_lost = self.is_lost || self.tracee.wait_once(libc::WNOHANG).is_some();
+        if self.is_lost { Err(Errno::SRCH) } else { Ok(()) }
     }
 
     pub(crate) const fn host_pid(&self) -> i32 {

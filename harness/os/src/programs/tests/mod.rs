@@ -7,9 +7,11 @@
 //! | `network` | sockets between machines, and descriptors under faults |
 //! | `disks` | power cuts, failing disks and mounts |
 //! | `tracer` | time, replay, faults and limits |
+//! | `outside` | `SIGKILL` from outside the run |
 
 mod disks;
 mod network;
+mod outside;
 mod probe;
 mod rig;
 mod tracer;

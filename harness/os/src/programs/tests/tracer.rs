@@ -161,7 +161,7 @@ fn a_signal_reaches_the_group_of_a_command_and_a_shutdown_leaves_no_process() {
         -1,
         "no child and no tracee is left"
     );
-    assert!(rig.programs.executables().iter().any(|it| it.path.ends_with("setsid") && it.hash != 0));
+    assert!(rig.programs.executables().iter().any(|it| it.ends_with("setsid")));
 }
 
 #[test]
@@ -181,6 +181,19 @@ fn a_command_that_cannot_start_says_why() {
 
     rig.programs.kill(machine);
     assert_eq!(rig.try_spawn(machine, &["true"]).unwrap_err().to_string(), "its node is down");
+}
+
+#[test]
+fn a_computation_repeats_wherever_the_tracer_has_looked_at_it() {
+    let guest = Guest::build();
+    let [first, second] = [(); 2].map(|()| {
+        let mut rig = Rig::new(1);
+        let (_, child) = guest.start(&mut rig, "compute");
+        assert!(rig.finish(child).status.success(), "its handler of SIGTRAP is still there");
+        assert_eq!(rig.now(), Duration::ZERO);
+        rig.programs.trace()
+    });
+    assert_same_lines(&first, &second);
 }
 
 /// The program in `tests/guest`.

@@ -230,11 +230,6 @@ impl Kernel {
         self.processes.iter().filter(|(_, it)| it.machine == machine).map(|(id, _)| *id).collect()
     }
 
-    /// The living process that has this id within a machine.
-    pub(crate) fn find_process(&self, machine: MachineId, pid: i32) -> Option<ProcessId> {
-        self.processes.iter().find(|(_, it)| it.machine == machine && it.pid == pid).map(|(id, _)| *id)
-    }
-
     /// The living thread that has this id within a machine.
     pub(crate) fn find_thread(&self, machine: MachineId, tid: i32) -> Option<ThreadId> {
         self.traced
@@ -245,11 +240,6 @@ impl Kernel {
 
     pub(crate) fn machine_of(&self, process: ProcessId) -> MachineId {
         self.process(process).machine
-    }
-
-    /// It differs between runs, so it must reach neither a program nor a choice.
-    pub(crate) fn host_pid(&self, process: ProcessId) -> i32 {
-        self.process(process).tracee.0
     }
 
     pub(crate) fn pid(&self, process: ProcessId) -> i32 {
@@ -268,4 +258,4 @@ impl Kernel {
     }
 }
 
-const LIMIT_REMEDY: &str = "turn that off in the program's settings, or use `--world namespace`";
+const LIMIT_REMEDY: &str = "turn that off in the program's settings";

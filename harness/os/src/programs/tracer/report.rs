@@ -1,14 +1,12 @@
 //! What any thread may read about a run, even while the tracer waits for a program.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::trace::{Digest, Trace};
-use crate::programs::Executable;
+use super::trace::Trace;
 use crate::programs::host::Tracee;
 use crate::threads::Limit;
 
@@ -17,8 +15,7 @@ pub(crate) struct Report {
     is_halted: AtomicBool,
     trace: Mutex<Trace>,
     notes: Mutex<BTreeSet<String>>,
-    /// They stay open, because their paths lead to them only within their machines.
-    executables: Mutex<BTreeMap<PathBuf, File>>,
+    executables: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl Report {
@@ -60,36 +57,17 @@ impl Report {
 
     /// A process has executed a program.
     pub(super) fn add_executable(&self, tracee: Tracee) {
-        let link = format!("/proc/{}/exe", tracee.0);
         let mut executables = lock(&self.executables);
-        let Some(path) = fs::read_link(&link).ok().filter(|path| !executables.contains_key(path)) else {
-            return;
-        };
-
-        match File::open(link) {
-            Ok(file) if executables.len() < EXECUTABLES_MAX => _ = executables.insert(path, file),
-            Ok(_) => self.note(format!("only the first {EXECUTABLES_MAX} programs of the run are recorded")),
-            Err(error) => self.note(format!("the program {path:?} is not recorded: {error}")),
+        if executables.len() < EXECUTABLES_MAX {
+            executables.extend(fs::read_link(format!("/proc/{}/exe", tracee.0)));
+        } else {
+            self.note(format!("only the first {EXECUTABLES_MAX} programs of the run are recorded"));
         }
     }
 
-    pub(crate) fn executables(&self) -> Vec<Executable> {
-        lock(&self.executables)
-            .iter()
-            .map(|(path, file)| Executable { path: path.clone(), hash: hash(file) })
-            .collect()
+    pub(crate) fn executables(&self) -> Vec<PathBuf> {
+        lock(&self.executables).iter().cloned().collect()
     }
-}
-
-fn hash(file: &File) -> u64 {
-    let mut digest = Digest::default();
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut offset = 0;
-    while let Ok(count @ 1..) = file.read_at(&mut chunk, offset) {
-        digest.add_bytes(&chunk[..count]);
-        offset += count as u64;
-    }
-    digest.0
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -98,7 +76,5 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// These fit on a screen.
 const NOTES_MAX: usize = 20;
-/// Each takes a descriptor.
+/// Far more than the scripts of a deployment use.
 const EXECUTABLES_MAX: usize = 256;
-/// Recorded hashes depend on this.
-const CHUNK_BYTES: usize = 64 << 10;

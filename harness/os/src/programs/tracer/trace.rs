@@ -48,7 +48,7 @@ pub(super) enum Answer {
 
 /// A fast hash that is the same in every build. It is not cryptographic.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Digest(pub(super) u64);
+struct Digest(u64);
 
 struct Line {
     at_ns: u64,
@@ -195,7 +195,7 @@ impl fmt::Display for Event {
 }
 
 impl Digest {
-    pub(super) fn add_bytes(&mut self, bytes: &[u8]) {
+    fn add_bytes(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks();
         self.add(bytes.len() as u64);
         words.iter().for_each(|word| self.add(u64::from_le_bytes(*word)));

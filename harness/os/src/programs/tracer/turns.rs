@@ -51,7 +51,6 @@ impl Tracer {
 
             let Thread { registers, polling, .. } = kernel.thread(id);
             if polling.calls.is_multiple_of(CALLS_PER_YIELD) {
-                kernel.report_progress();
                 return kernel.interrupt(id, Interruption::Yielded);
             }
             // Many calls come from one function of a library, so their numbers tell more places apart.
@@ -165,6 +164,9 @@ impl Kernel {
 
         let process = thread.process;
         self.process_mut(process).calls += 1;
+        if self.process(process).calls % CALLS_PER_REPORT == 1 {
+            self.report_progress();
+        }
     }
 
     /// When a thread goes on that yields now. It is polling, so each further yield lets twice as much time pass.
@@ -233,6 +235,8 @@ impl Call<'_> {
 /// So many calls without a wait count as a yield. The scheduler then lets a thread make 32,000 calls at one instant, and after
 /// that 320 in a millisecond, about as a real computer would.
 const CALLS_PER_YIELD: u64 = 32;
+/// So many calls take some milliseconds.
+const CALLS_PER_REPORT: u64 = 256;
 /// Even the shortest delay lets all other threads run until they wait.
 const DELAY_NS_MIN: u64 = 1_000;
 /// About a millisecond, which is far below common timeouts.

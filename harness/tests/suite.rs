@@ -1,6 +1,7 @@
 //! A suite as `cargo test` and nextest call it. The tests start this program again, and it is the suite then.
 
 mod suite {
+    pub(crate) mod beside_programs;
     pub(crate) mod clients;
     pub(crate) mod conformance;
     pub(crate) mod destructors;
@@ -27,6 +28,7 @@ use regatta::{Received, always, fault_point};
 use regatta_harness::behaviour::message::{self, Kind, Message};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
+use suite::beside_programs::*;
 use suite::clients::*;
 use suite::conformance::*;
 use suite::destructors::*;
@@ -192,7 +194,11 @@ fn main() -> ExitCode {
     trials.extend(with_machines.into_iter().map(|trial| trial.with_ignored_flag(!has_machines)));
     let without_machines = trials![a_simulation_that_needs_sockets_is_unsupported_where_it_has_none];
     trials.extend(without_machines.into_iter().map(|trial| trial.with_ignored_flag(has_machines)));
+    let with_tracer = trials![a_linked_service_hears_a_program_and_loses_power_with_another];
+    let has_tracer = has_machines && cfg!(target_arch = "x86_64");
+    trials.extend(with_tracer.into_iter().map(|trial| trial.with_ignored_flag(!has_tracer)));
     let with_tools = trials![
+        a_linked_service_on_real_postgresql_replays_with_power_cuts,
         a_node_in_a_container_keeps_its_data_and_reports_its_macros,
         a_service_in_a_container_gets_sigterm_and_is_waited_for,
         memcheck_finds_no_error_in_the_redefined_functions,
@@ -232,6 +238,7 @@ fn behaviours() -> Behaviours {
     suite::moments::add(&mut behaviours);
     suite::reach::witness::add(&mut behaviours);
     suite::seeded::add(&mut behaviours);
+    suite::beside_programs::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::threads::add(&mut behaviours);
     suite::waits::add(&mut behaviours);

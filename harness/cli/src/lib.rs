@@ -84,6 +84,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
     let arguments = &line.arguments;
     let mut behaviours = Behaviours::default();
     regatta_model::install(&mut behaviours);
+    behaviours.is_of_command = true;
     if line.has_old_verb() {
         return regatta_harness::cli::main(arguments, &behaviours, "regatta", |verb: &OldVerb, terminal| {
             verb.run(terminal).unwrap_or_else(|error| output::fail(&error, terminal))

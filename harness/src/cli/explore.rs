@@ -14,7 +14,7 @@ use owo_colors::Style;
 use regatta_scenario::document::explore::{Exploration, FORMAT};
 use regatta_scenario::document::{Deselected, WrongFile};
 use regatta_scenario::model::FaultFamily;
-use regatta_scenario::{Scenario, Words};
+use regatta_scenario::{Scenario, Words, World};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural, units};
 
@@ -38,7 +38,7 @@ const LIVE_EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Each seed adds a random subset of faults to each scenario, and ends with a calm phase. A step or an expectation that these \
-faults may keep from being met is no finding. A file runs in `sim`, or in real time if it is only for `namespace`. Ctrl-C ends with the report so far.")]
+faults may keep from being met is no finding. In `namespace`, the runs take real time. Ctrl-C ends with the report so far.")]
 pub struct Explore {
     /// Scenario files, and folders to search for *.toml [default: the generators of the suite, or else `scenarios`].
     #[arg(value_name = "PATH")]
@@ -52,6 +52,9 @@ pub struct Explore {
     /// Explore only generators and scenarios whose name, cell or tags contain TEXT.
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
+    /// Run in `sim` or `namespace` [default: `sim`, unless that is not among the worlds of a file and `namespace` is].
+    #[arg(long, value_name = "WORLD", value_parser = searched_world)]
+    world: Option<World>,
     /// Add only these faults to scenario files.
     #[arg(long, value_name = "FAULT,…", value_delimiter = ',', default_value = "all", value_parser = family())]
     faults: Vec<FaultFamily>,
@@ -203,6 +206,11 @@ impl Explore {
                     "generators choose their own faults; --faults needs scenario files",
                 ));
             }
+            if self.world.is_some() {
+                return Err(Failure::usage(
+                    "generators choose their own world; --world needs scenario files",
+                ));
+            }
             let chosen = generators.iter().filter(|(name, _)| name.contains(filter));
             let sources: Vec<_> =
                 chosen.map(|(name, write)| Source::generator(name.clone(), write.clone())).collect();
@@ -227,8 +235,12 @@ impl Explore {
                     .push(WrongFile { file: name_text(&file), mistakes: diagnostics.render(false) });
                 Vec::new()
             });
-            for scenario in scenarios.into_iter().filter(|scenario| scenario.matches(filter)) {
-                match why_not(&scenario, paths.contains(&file)) {
+            for mut scenario in scenarios.into_iter().filter(|scenario| scenario.matches(filter)) {
+                let is_named = paths.contains(&file);
+                let unlisted =
+                    self.world.filter(|world| !is_named && !scenario.runs_in(*world)).map(not_listed);
+                scenario.worlds = self.world.map_or(scenario.worlds, |world| vec![world]);
+                match unlisted.or_else(|| why_not(&scenario, is_named)) {
                     None => selection.sources.push(Source::file(scenario, &self.faults)),
                     Some(reason) => {
                         selection.deselected.push(Deselected { name: scenario.full_title(), reason });
@@ -319,11 +331,15 @@ fn why_not(scenario: &Scenario, is_named: bool) -> Option<String> {
     if is_named || unsupported.is_some() {
         unsupported
     } else if !scenario.worlds.contains(&world) {
-        Some("its file does not list `sim` in `worlds`; name the file to explore it anyway".to_owned())
+        Some(not_listed(world))
     } else {
         let tag = scenario.long_tag();
         scenario.is_long(world).then(|| format!("tagged `{tag}`; name the file to explore it anyway"))
     }
+}
+
+fn not_listed(world: World) -> String {
+    format!("its file does not list `{world}` in `worlds`; name the file to explore it anyway")
 }
 
 /// The reader of `--live`.
@@ -353,6 +369,11 @@ impl Live {
 
 fn time(text: &str) -> Result<Duration, String> {
     Some(units::duration(text)?).filter(|time| !time.is_zero()).ok_or_else(|| "it must be above 0".to_owned())
+}
+
+pub(super) fn searched_world(text: &str) -> Result<World, String> {
+    let world = World::from_name(text).filter(|world| matches!(world, World::Sim | World::Namespace));
+    world.ok_or_else(|| "a search runs in `sim` or `namespace`".to_owned())
 }
 
 fn family() -> impl TypedValueParser<Value = FaultFamily> {

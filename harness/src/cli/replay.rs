@@ -13,13 +13,15 @@ use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
-use crate::run::{DIGEST, Job, RunOptions, break_at};
+use crate::run::{DIGEST, Job, RunOptions, break_at, programs};
 
 /// Why two digests differ.
 const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
     to look for the failure in this one, run the scenario with `--seeds`";
 const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat";
 const AT_PROMPT: &str = "a command at the prompt can change the rest of the run";
+/// An update of one package can change hundreds of files.
+const NAMED_MAX: usize = 5;
 
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
@@ -61,7 +63,9 @@ impl Replay {
             let message = format!("it ran in a world `{}`, which there is not", then.world);
             return Err(Failure::usage(message));
         };
-        let (explain, time_factor) = (self.report.is_some(), manifest.time_factor);
+        // Only a run that is explained says what it depends on.
+        let explain = self.report.is_some() || !manifest.dependencies.is_empty();
+        let time_factor = manifest.time_factor;
         let mut options = RunOptions { explain, time_factor, ..terminal.options() };
         let mut with = String::new();
         if let Some(bug) = &manifest.planted {
@@ -95,19 +99,30 @@ impl Replay {
             writeln!(terminal.err, "note: it ran at revision {before}, and this is {revision}");
         }
 
-        let twice = self.break_at.is_none() && then.findings.iter().any(|finding| finding.what == DIGEST);
+        let twice = self.break_at.is_none()
+            && then
+                .findings
+                .iter()
+                .any(|found| found.what == DIGEST || found.message.starts_with(programs::DIVERGES));
         let job = Job { scenario: Arc::new(scenario), world, seed, twice };
         let width = job.scenario.full_title().chars().count();
         let mut reporter = Reporter::new(&mut terminal.out, width, 1, false);
         reporter.begin(&job);
-        let report = job.run(&options);
+        let mut report = job.run(&options);
+        let now = report.digest.map(|digest| format!("{digest:016x}"));
+        let differs = then.digest.is_some() && now.is_some() && then.digest != now;
+        let changed = programs::changed(&manifest.dependencies, &report);
+        let must_repeat = changed.is_empty() && self.break_at.is_none() && manifest.is_of_this_build();
+        let diverges = differs && must_repeat && job.scenario.has_only_commands();
+        if diverges && !twice {
+            programs::overrule(&mut report, format!("{}\n{}", programs::DIVERGES, programs::WHY_IT_DIVERGES));
+        }
         reporter.end(&report, true);
         if let Some(root) = &self.report
             && let Some(folder) = folder::write(root, &report).map_err(|error| Failure::write(root, error))?
         {
             writeln!(terminal.out, "explained in  {}/", name_text(&folder));
         }
-        let now = report.digest.map(|digest| format!("{digest:016x}"));
         let digest = match (&then.digest, &now) {
             (Some(then), Some(now)) if then == now => format!("digest {now}, as recorded: the same run"),
             (Some(then), Some(now)) => format!("digest {now}, recorded was {then}: not the same run"),
@@ -115,7 +130,11 @@ impl Replay {
             _ => format!("no digest: in `{world}` no two runs are the same"),
         };
         writeln!(terminal.out, "{digest}");
-        if then.digest.is_some() && now.is_some() && then.digest != now {
+        if !changed.is_empty() {
+            let (named, rest) = changed.split_at(changed.len().min(NAMED_MAX));
+            let more = if rest.is_empty() { String::new() } else { format!(", and {} more", rest.len()) };
+            writeln!(terminal.err, "note: not the same as in the stored run: {}{more}", named.join(", "));
+        } else if differs && !diverges {
             let why = if !manifest.is_of_this_build() {
                 OTHER_BUILD.to_owned()
             } else if self.break_at.is_some() {

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use regatta_scenario::{Scenario, Vocabulary};
+use regatta_scenario::{Scenario, Vocabulary, World};
 use regatta_text::{exit, files, name_text, plural};
 
+use super::explore::searched_world;
 use super::terminal::{Failure, Terminal};
 use crate::report::commands::argument;
 use crate::report::kept::{self, KeptError};
@@ -31,6 +32,9 @@ pub struct Shrink {
     /// The seed that fails [default: that of the run or file, or 1].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
     seed: Option<u64>,
+    /// Run in `sim` or `namespace` [default: `sim` for a run in `sim`, or else as `explore` does].
+    #[arg(long, value_name = "WORLD", value_parser = searched_world)]
+    world: Option<World>,
     /// Choose the matrix cell whose name contains TEXT.
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
@@ -52,7 +56,8 @@ impl Shrink {
     }
 
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-        let (scenario, seed, planted) = self.case(&terminal.behaviours.vocabulary())?;
+        let (mut scenario, seed, planted) = self.case(&terminal.behaviours.vocabulary())?;
+        scenario.worlds = self.world.map_or(scenario.worlds, |world| vec![world]);
         let out = self.out.clone().unwrap_or_else(|| {
             let name = scenario.area_and_name().replace('/', "-");
             // The name of a finding's file has the seed already.
@@ -99,7 +104,7 @@ impl Shrink {
         #[cfg(not(feature = "planted"))]
         let planted = None;
         if !self.what.is_file() || self.what.ends_with(MANIFEST) {
-            let kept = kept::read(&self.what, vocabulary)?;
+            let mut kept = kept::read(&self.what, vocabulary)?;
             // The result is a new scenario file, which has to pass today's checks.
             let Scenario { file, source, .. } = &kept.scenario;
             regatta_scenario::load_str(file, source, vocabulary).map_err(|mistakes| {
@@ -109,6 +114,9 @@ impl Shrink {
                 Failure::new(exit::BAD_FILE, format!("{}\n\n{advice}", KeptError::Scenario(mistakes)))
             })?;
 
+            if kept.manifest.run.world == World::Sim.name() {
+                kept.scenario.worlds = vec![World::Sim];
+            }
             let seed = self.seed.unwrap_or(kept.manifest.run.seed);
             return Ok((kept.scenario, seed, planted.or(kept.manifest.planted)));
         }

@@ -115,8 +115,8 @@ pub fn suite(
     })
 }
 
-/// Parses a command line, lets `act` carry it out, and returns the exit code. If the process was started to be a node, it
-/// becomes that node instead.
+/// Parses a command line, lets `act` carry it out, and returns the exit code. If the process was started to be a node or a
+/// simulation, it becomes that instead.
 pub fn main<C: Parser>(
     arguments: impl IntoIterator<Item: Into<OsString> + Clone>,
     behaviours: &Behaviours,
@@ -125,6 +125,10 @@ pub fn main<C: Parser>(
 ) -> u8 {
     if regatta_node::world::run_node_if_asked(behaviours).is_some() {
         return exit::PASS;
+    }
+    if let Some(ended) = behaviours.is_of_command.then(|| crate::run::simulate_if_asked(behaviours)).flatten()
+    {
+        return if ended == std::process::ExitCode::SUCCESS { exit::PASS } else { exit::INTERNAL };
     }
     let cli = match regatta_console::arguments::parse(arguments) {
         Ok(cli) => cli,

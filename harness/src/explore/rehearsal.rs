@@ -64,7 +64,7 @@ impl Rehearsal {
             // The file of each seed has the same mistakes, and reports them.
             let scenario = Arc::new(read(&file.file, text, 0, options).ok()?);
             let job = Job { scenario, world: file.searched_in(), seed, twice: false };
-            Some(job.run(&RunOptions { explain: true, ..options.clone() }))
+            Some(job.run_confirmed(&RunOptions { explain: true, ..options.clone() }))
         };
         let has_failed = |report: &RunReport| report.failure().is_some() && !report.is_known();
 

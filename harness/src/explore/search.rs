@@ -181,7 +181,7 @@ impl Work {
         let twice = seed % TWICE_EVERY == 1 && world == World::Sim;
         let result = scenario.map(|scenario| {
             let seed = scenario.seed.unwrap_or(seed);
-            slim(Job { scenario: Arc::new(scenario), world, seed, twice }.run(&self.options))
+            slim(Job { scenario: Arc::new(scenario), world, seed, twice }.run_confirmed(&self.options))
         });
         Trial { source, seed, origin, twice, result }
     }

@@ -24,9 +24,8 @@ use crate::run::{RunOptions, RunReport, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
 const AS_WRITTEN_EVERY: u64 = 8;
-/// A program has the machine's clock and no fault points, and its set-up runs only once, so that must not meet a partition.
-const NOT_FOR_PROGRAMS: [FaultFamily; 3] =
-    [FaultFamily::Clock, FaultFamily::FaultPoints, FaultFamily::StartCut];
+/// A program has no fault points, and its set-up runs only once, so that must not meet a partition.
+const NOT_FOR_PROGRAMS: [FaultFamily; 2] = [FaultFamily::FaultPoints, FaultFamily::StartCut];
 
 /// Where runs come from.
 pub(crate) struct Source {
@@ -68,7 +67,10 @@ impl Source {
         let has_commands = FaultFamily::Command.is_among(families) && !scenario.command_faults.is_empty();
         let mut families = FaultFamily::expand(families, if has_disks { &scenario.disk_faults } else { &[] });
         if scenario.programs().next().is_some() {
-            families.retain(|family| is_asked_for(family) || !NOT_FOR_PROGRAMS.contains(family));
+            let has_real_clock = scenario.searched_in() != World::Sim;
+            let misses =
+                |family| NOT_FOR_PROGRAMS.contains(&family) || family == FaultFamily::Clock && has_real_clock;
+            families.retain(|family| is_asked_for(family) || !misses(*family));
         }
         families.extend(has_commands.then_some(FaultFamily::Command));
         let snapshots = Mutex::new(snapshots_of(&scenario));
@@ -175,7 +177,8 @@ impl Source {
         } else {
             "add `disk_faults = [\"power-cut\"]` to the file"
         };
-        Some(format!("the service has files in `Setup::data_path` that no power cut has tested; {remedy}"))
+        let place = if scenario.has_only_commands() { "its data folder" } else { "`Setup::data_path`" };
+        Some(format!("the service has files in {place} that no power cut has tested; {remedy}"))
     }
 
     /// The ids of the snapshots, which no run takes, each with the reason.

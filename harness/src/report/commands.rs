@@ -27,7 +27,12 @@ pub(crate) fn run_with(report: &RunReport, twice: bool) -> String {
 
 /// The command that reduces a failure.
 pub(super) fn shrink(report: &RunReport) -> String {
-    format!("{} shrink {}{}", report.command, argument(&report.scenario.file), choice(report))
+    let world = if report.scenario.searched_in() == report.world {
+        String::new()
+    } else {
+        format!(" --world {}", report.world)
+    };
+    format!("{} shrink {}{world}{}", report.command, argument(&report.scenario.file), choice(report))
 }
 
 /// A file as an argument that cannot be taken for an option.

@@ -8,6 +8,7 @@ use regatta_text::name_text;
 
 use super::entities::{BY_KEY, BY_TIME};
 use super::folder::{MANIFEST, REPORT, SCENARIO};
+use crate::run::programs::{CALLS, OTHER_CALLS};
 
 /// Lists the files that the folder has, in the order in which to read them.
 ///
@@ -32,7 +33,7 @@ pub(super) fn write(folder: &Path) -> io::Result<()> {
 
 const HEADING: &str = "The files of one run, the most useful first. `regatta replay FOLDER` repeats the run.";
 /// How the name of each file begins, and what it holds.
-const FILES: [(&str, &str); 16] = [
+const FILES: [(&str, &str); 18] = [
     (REPORT, "what went wrong, and the faults, events and lines of the log that lead up to it"),
     (BY_KEY, "each entity with its last state, and all that it handled"),
     (BY_TIME, "what all entities did, in the order of time, among the steps and faults"),
@@ -40,6 +41,8 @@ const FILES: [(&str, &str); 16] = [
     ("output-", "all that the command of a step or an expectation has printed, by its number and its node"),
     (SCENARIO, "the scenario as it was run"),
     ("disks", "the real files that crashes have left, by node and time"),
+    (CALLS, "the last system calls of the programs; `regatta replay --report FOLDER` writes all"),
+    (OTHER_CALLS, "those of the second run, which has differed"),
     ("views.txt", "the global names on which nodes disagree"),
     ("timeline-", "a violation of linearizability, as a timeline"),
     ("history-", "the operations that a check of linearizability saw, in Jepsen's format"),

@@ -2,6 +2,7 @@
 //!
 //! The manifest also makes a folder ours: one without a manifest that this program reads is never removed.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Read as _};
@@ -56,6 +57,9 @@ pub(crate) struct Manifest {
     /// The folder of the scenario's file, relative to that of the run, so that both can move with their project.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     scenario_folder: Option<String>,
+    /// What simulated programs have used of the host, each with its checksum or value.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) dependencies: BTreeMap<String, String>,
     /// The result.
     pub(crate) run: ScenarioResult,
 }
@@ -89,6 +93,7 @@ impl Manifest {
             }),
             path: (*file.as_os_str() != *run.file).then(|| file.clone().into()),
             scenario_folder: scenario_folder(folder, file),
+            dependencies: report.artifacts.as_ref().map(|it| it.dependencies.clone()).unwrap_or_default(),
             run,
         }
     }

@@ -64,6 +64,11 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     summary
 }
 
+/// A load without its rate and its response times, which would look like the speed of a program.
+pub(super) fn load_counts(load: &Figures) -> String {
+    format!("{} replies, {}", grouped(load.replies), plural(load.errors, "error"))
+}
+
 /// Loads, latency before throughput. Empty without loads in real time: `sim` does not show speed.
 pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
     let (mut latency, mut throughput) = (Vec::new(), Vec::new());

@@ -177,7 +177,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
         self.previous_build(report);
         for (id, load) in &report.figures {
-            self.load(id, load, report.world, "");
+            self.load(id, load, report, "");
             self.loss(load, "");
             if let Some(stall) = load.stall() {
                 self.stall(&stall, "");
@@ -273,9 +273,14 @@ impl<'a, 'o> Reporter<'a, 'o> {
     }
 
     /// Writes the line of a load.
-    fn load(&mut self, id: &str, load: &Figures, world: World, note: &str) {
+    fn load(&mut self, id: &str, load: &Figures, report: &RunReport, note: &str) {
+        let summary = if report.scenario.simulates_programs(report.world) {
+            tables::load_counts(load)
+        } else {
+            tables::load_summary(load, report.world)
+        };
         let id = self.dim(&name_text(id));
-        writeln!(self.out, "{INDENT}  {id}  {}{note}", tables::load_summary(load, world));
+        writeln!(self.out, "{INDENT}  {id}  {summary}{note}");
     }
 
     /// Writes what the runs that have passed have tested.
@@ -360,7 +365,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
                 self.load(
                     &load.id,
                     median,
-                    runs[0].world,
+                    &runs[0],
                     &format!(" (the median of {})", plural(figures.len(), "run")),
                 );
             }

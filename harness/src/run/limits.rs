@@ -6,9 +6,11 @@ use regatta_node::world::Sim;
 use regatta_os::system::blocking_call;
 use regatta_os::threads::{Limit, Threads};
 use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::{Scenario, World};
 use regatta_text::printable;
 
 use super::play::{STANDSTILL, ScenarioRunner};
+use super::programs;
 use super::session::finding;
 use super::verdict::RunReport;
 
@@ -17,6 +19,15 @@ pub(crate) const LIMIT: &str = "a limit of the harness";
 
 /// Names what keeps a simulation from going on, long before it is given up.
 pub(super) fn warn(sim: &Sim, runner: &ScenarioRunner) {
+    if let Some(running) = programs::running(sim, &runner.session.scenario) {
+        let title = runner.session.scenario.title();
+        let seconds = runner.patience().as_secs();
+        let message = format!(
+            "virtual time stands still in {title}, which is given up after {seconds} s of that; {running} has the turn"
+        );
+        let _unseen = writeln!(io::stderr(), "warning: {}", printable(&message));
+        return;
+    }
     let Some(limit) = sim.threads().and_then(|threads| blocking_call(threads, false)) else {
         return runner.warn_of_standstill();
     };
@@ -26,7 +37,7 @@ pub(super) fn warn(sim: &Sim, runner: &ScenarioRunner) {
         runner.patience().as_secs(),
         limit.caller.name,
         limit.caller.node,
-        explain(&limit).replace('\n', "; ")
+        explain(&limit, &runner.session.scenario).replace('\n', "; ")
     );
     let _unseen = writeln!(io::stderr(), "warning: {}", printable(&message));
 }
@@ -36,22 +47,25 @@ pub(super) fn judge(sim: &Sim, report: &mut RunReport) {
     let Some(threads) = sim.threads() else { return };
     let Some(limit) = threads.limit() else { return judge_standstill(threads, report) };
 
-    let mut values = limit.stack();
+    let found = unsupported(&limit, &report.scenario);
+    replace_findings(report, found, "the call");
+}
+
+/// Adds a limit, and keeps the findings that may follow from its `cause` only as its details.
+pub(super) fn replace_findings(report: &mut RunReport, limit: Finding, cause: &str) {
     let may_follow = |found: &mut Finding| matches!(found.outcome, Outcome::Fail | Outcome::Invalid);
-    for Finding { what, message, .. } in report.findings.extract_if(.., may_follow) {
-        values += &format!(
-            "\nthis may follow from the call: {what}: {}",
-            message.lines().next().unwrap_or_default()
-        );
-    }
-    report.findings.push(unsupported(&limit, values));
+    let following = report.findings.extract_if(.., may_follow).map(|Finding { what, message, .. }| {
+        format!("this may follow from {cause}: {what}: {}", message.lines().next().unwrap_or_default())
+    });
+    let values = limit.values.into_iter().chain(following).reduce(|all, line| all + "\n" + &line);
+    report.findings.push(Finding { values, ..limit });
 }
 
 /// The other findings are older than the standstill, so they stay.
 fn judge_standstill(threads: &Threads, report: &mut RunReport) {
     let Some(found) = report.findings.iter_mut().find(|found| found.what == STANDSTILL) else { return };
     if let Some(limit) = blocking_call(threads, true) {
-        *found = Finding { line: found.line, ..unsupported(&limit, limit.stack()) };
+        *found = Finding { line: found.line, ..unsupported(&limit, &report.scenario) };
     } else if let Some((node, thread)) = threads.running() {
         report.notes.push(format!(
             "{thread} on `{node}` has kept its turn. If it spins until another thread acts, that is {LIMIT}, which runs one \
@@ -61,11 +75,12 @@ fn judge_standstill(threads: &Threads, report: &mut RunReport) {
     }
 }
 
-fn unsupported(limit: &Limit, values: String) -> Finding {
-    Finding { values: Some(values), ..finding(Outcome::Unsupported, LIMIT, explain(limit)) }
+fn unsupported(limit: &Limit, scenario: &Scenario) -> Finding {
+    Finding { values: Some(limit.stack()), ..finding(Outcome::Unsupported, LIMIT, explain(limit, scenario)) }
 }
 
 /// The first line is the same for each seed.
-fn explain(Limit { call, remedy, .. }: &Limit) -> String {
-    format!("the simulator does not model {call}\n{remedy}, or use `--world process`")
+fn explain(Limit { call, remedy, .. }: &Limit, scenario: &Scenario) -> String {
+    let world = if scenario.has_commands() { World::Namespace } else { World::Process };
+    format!("the simulator does not model {call}\n{remedy}, or use `--world {world}`")
 }

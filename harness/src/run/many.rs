@@ -17,10 +17,10 @@ use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
-use super::apart;
 use super::session::RunOptions;
 use super::single::run;
 use super::verdict::RunReport;
+use super::{apart, programs};
 
 /// The finding of a simulation that does not repeat.
 pub(crate) const DIGEST: &str = "digest";
@@ -41,7 +41,7 @@ pub struct Job {
     pub world: World,
     /// The seed.
     pub seed: u64,
-    /// Whether to repeat a simulation that passes, and to compare the digests.
+    /// Whether to repeat a simulation that passes, or one with programs that fails, and to compare the digests.
     pub twice: bool,
 }
 
@@ -63,22 +63,47 @@ impl Job {
         let once = || run(self.scenario.clone(), self.world, &own);
         let make = || {
             let mut first = once();
-            if repeats && first.outcome == Outcome::Pass {
+            let has_doubtful_failure =
+                first.outcome == Outcome::Fail && first.digest.is_some() && self.scenario.has_commands();
+            if repeats && (first.outcome == Outcome::Pass || has_doubtful_failure) {
                 let second = once();
                 if second.outcome == Outcome::Interrupted {
                     return second;
                 }
                 if first.digest == second.digest {
-                    first.artifacts = first.artifacts.filter(|_| options.explain);
-                } else {
+                    first.artifacts = first.artifacts.filter(|_| options.explain || has_doubtful_failure);
+                } else if !programs::report_divergence(&mut first, &second) {
                     let message = difference(&first, &second);
-                    first.add(Outcome::Invalid, DIGEST, message);
+                    if self.scenario.has_only_commands() {
+                        programs::overrule(&mut first, format!("{}\n{message}", programs::DIVERGES));
+                    } else {
+                        first.add(Outcome::Invalid, DIGEST, message);
+                    }
                 }
             }
             first
         };
         catch_unwind(AssertUnwindSafe(make))
             .unwrap_or_else(|panic| self.failed(format!("it panicked: {}", panic_text(&*panic))))
+    }
+
+    /// Like [`run`](Self::run), but a failure of simulated programs counts only if a second run has the same digest.
+    pub(crate) fn run_confirmed(&self, options: &RunOptions) -> RunReport {
+        let mut report = self.run(options);
+        if !self.twice
+            && report.outcome == Outcome::Fail
+            && report.digest.is_some()
+            && self.scenario.has_commands()
+        {
+            let again = self.run(options);
+            if again.outcome != Outcome::Interrupted && again.digest != report.digest {
+                programs::overrule(
+                    &mut report,
+                    format!("{}\n{}", programs::DIVERGES, programs::WHY_IT_DIVERGES),
+                );
+            }
+        }
+        report
     }
 
     /// The report of a run that the harness could not make.

@@ -13,6 +13,7 @@ mod limits;
 mod many;
 mod observe;
 mod play;
+pub(crate) mod programs;
 mod session;
 mod single;
 #[cfg(test)]

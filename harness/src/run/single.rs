@@ -10,7 +10,7 @@ use regatta_node::fault::capture::Capture;
 use regatta_node::history::{Event, EventKind, Logs, Recorder};
 use regatta_node::world::{
     Backend, CAPTURE_BYTES, InprocBackend, LocalLauncher, ProcessBackend, Programs, Pulse, RunContext,
-    RunSettings, Sim, SimBackend, SimClock, ViewParts,
+    RunSettings, SetUps, Sim, SimBackend, SimClock, SimPrograms, ViewParts,
 };
 use regatta_os::files::Files;
 use regatta_os::{platform, system};
@@ -20,11 +20,11 @@ use regatta_scenario::{Scenario, World};
 
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
-use super::session::{RunOptions, Session};
+use super::session::{RunOptions, Session, command};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
-use super::{apart, hosting, limits};
+use super::{apart, hosting, limits, programs};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -62,11 +62,15 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
     let reach = world::Reach { scenario: &scenario, world, behaviours: &options.behaviours };
     missing.extend(reach.refusals());
+    // The command has asked already for the simulations that it starts.
+    if missing.is_empty() && world == World::Sim && scenario.has_commands() && !command::is_parent() {
+        missing.extend(SimPrograms::unsupported(&scenario));
+    }
     if missing.is_empty() {
         let previous = report.previous.as_ref().map(PreviousBuild::program);
         let programs = Programs::new(options.node_program.as_deref(), previous);
         let played = match world {
-            World::Sim if apart::is_possible(options) => apart::simulate(options, &mut report),
+            World::Sim if apart::is_possible(&scenario, options) => apart::simulate(options, &mut report),
             World::Sim => in_virtual_time(options, &mut report),
             World::Inproc => {
                 in_real_time(options, &mut report, |context| Arc::new(InprocBackend::new(context)))
@@ -212,11 +216,27 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         let play = runner.clone().play(report.clone());
         let sim = sim.clone();
         let context = context.clone();
+        let keeps_whole_trace = options.explain;
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
             apart::prepare_thread(&context.scenario);
-            if context.shared.folders.files().is_some_and(|files| files.are_followed) {
+            let RunContext { scenario, shared, logs, pulse, .. } = &*context;
+            // This comes first, because programs must not inherit the filter that follows raw calls.
+            if scenario.has_commands() {
+                let set_ups = SetUps::prepare(scenario, pulse)?;
+                SimPrograms::start(
+                    &sim,
+                    scenario,
+                    shared,
+                    logs.clone(),
+                    pulse.clone(),
+                    set_ups,
+                    keeps_whole_trace,
+                )?;
+            }
+            if shared.folders.files().is_some_and(|files| files.are_followed) && !scenario.has_only_commands()
+            {
                 system::follow_raw_calls();
             }
             regatta_os::allocation::count_only_this_thread();
@@ -272,8 +292,12 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             let explained = runner.give_up(report);
             report.notes = [sim.escapes(), sim.notes_of_threads()].concat();
             explain_unfinished(report, &context);
-            limits::judge(&sim, report);
+            match programs::running(&sim, &context.scenario) {
+                Some(running) => programs::excuse_standstill(&running, report),
+                None => limits::judge(&sim, report),
+            }
             sim.halt();
+            sim.programs().inspect(|programs| programs.tracer().abort());
             thread.leave();
             explained?;
         }
@@ -281,7 +305,9 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     report.virtual_time = Some(recorder.now());
     report.escapes = sim.escapes();
     report.warn_of_real_threads();
+    programs::explain(&sim, report);
     finish(report, &context, &*backend);
+    sim.programs().inspect(|programs| programs.clean_up());
     Ok(())
 }
 

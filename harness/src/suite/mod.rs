@@ -71,6 +71,7 @@ pub fn suite(folder: impl AsRef<Path>, mut behaviours: Behaviours) -> ExitCode {
     // A new start of the program would have the behaviours of its first suite. The built-in ones repeat in any process.
     static HAS_SUITE: AtomicBool = AtomicBool::new(false);
     let is_first = !HAS_SUITE.swap(true, Relaxed);
+    behaviours.is_of_command = is_first;
     behaviours.is_of_suite = is_first && behaviours.vocabulary() != Vocabulary::default();
 
     let command = command(&behaviours);

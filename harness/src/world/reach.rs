@@ -110,7 +110,8 @@ impl Reach<'_> {
         let processes = || self.scenario.processes.iter().filter(|process| process.on == node);
         let has_command = processes().any(|process| process.program.is_some());
         match fault {
-            NodeFault::Clock { .. } if has_command => Some("a program reads the clock of the machine"),
+            NodeFault::Clock { .. } if has_command => (self.world != World::Sim)
+                .then_some("outside of `sim`, a program reads the clock of the machine"),
             NodeFault::Clock { .. } => (self.world != World::Sim && !self.is_member(node))
                 .then_some("the fault changes `SystemTime` only in `sim`"),
             NodeFault::CpuHog => {

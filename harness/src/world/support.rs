@@ -26,7 +26,7 @@ fn reason(need: Capability, world: World) -> String {
     if needs_container(need) {
         format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
     } else if needs_namespaces(need) {
-        format!("{need} needs the world `namespace`")
+        format!("{need} needs the world `namespace` or `sim`")
     } else if needs_simulated_disk(need) {
         format!("{need} needs the world `sim`, on Linux with a dynamically linked glibc")
     } else {
@@ -103,7 +103,7 @@ fn supports(scenario: &Scenario, world: World, need: Capability) -> bool {
             world != World::Sim || !scenario.loads.iter().any(seeks_limit_of_processor)
         }
         ("key", "during_write" | "after_write") => world == World::Sim,
-        _ if needs_namespaces(need) => world == World::Namespace,
+        _ if needs_namespaces(need) => matches!(world, World::Namespace | World::Sim),
         _ if needs_simulated_disk(need) => world == World::Sim,
         _ => world == World::Docker || !needs_container(need),
     }

@@ -37,7 +37,7 @@ impl Folder {
     /// The command `regatta`, to be started in this folder.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_regatta"));
-        command.current_dir(self.path()).env_remove("REGATTA_RESULTS");
+        command.current_dir(self.path()).env_remove("REGATTA_RESULTS").env_remove("XDG_CACHE_HOME");
         command.env("HOME", self.path()).env("XDG_STATE_HOME", self.path().join("state"));
         command
     }

@@ -49,6 +49,8 @@ mod runs;
 mod saved;
 mod scenario_files;
 mod signals;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod simulated_programs;
 mod stored;
 mod terminal;
 mod users_text;

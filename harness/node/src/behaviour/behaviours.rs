@@ -73,6 +73,9 @@ pub struct Behaviours {
     /// Whether this program has the same ones when it is started again, and then simulates a run with them.
     #[doc(hidden)]
     pub is_of_suite: bool,
+    /// The same, also if they repeat in any process. Then only a run with programs gets a new start.
+    #[doc(hidden)]
+    pub is_of_command: bool,
 }
 
 impl Default for Behaviours {
@@ -91,6 +94,7 @@ impl Default for Behaviours {
             roster: None,
             added: Vocabulary::default(),
             is_of_suite: false,
+            is_of_command: false,
         };
         all.add("echo", basic::echo);
         all.add("counter", |inbox, _| basic::counter(inbox));

@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
+use super::machine::Machine;
 use super::service::States;
 use super::shared::SharedState;
 use super::shutdown::Shutdown;
 use crate::history::{BEGUN, DONE, EventKind};
-use crate::program::Machine;
 
 /// How the labels of the harness's own processes begin. Views leave those processes out.
 pub const HARNESS_LABEL: &str = "regatta/";
@@ -66,6 +66,23 @@ pub(crate) struct SpawnArgs {
 }
 
 impl Setup {
+    /// That of a node's first start, without arguments and with the node's name as its label.
+    pub(crate) fn of_node(node: &str, seed: u64, shared: Arc<SharedState>) -> Self {
+        Self {
+            label: node.to_owned(),
+            args: Value::Null,
+            mailbox: None,
+            node: node.to_owned(),
+            seed,
+            starts_before: 0,
+            workers: None,
+            simulated_machine: None,
+            states: Arc::default(),
+            shutdown: Arc::default(),
+            shared,
+        }
+    }
+
     /// Adds an event to the history of the run. A checker reads the events of one kind with
     /// [`History::recorded`](crate::history::History::recorded).
     ///

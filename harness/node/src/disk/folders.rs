@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use regatta::disk::DataFolder;
 use regatta_os::files::{Crash, Files, Writes, temporary_folder};
 use regatta_scenario::Scenario;
+use regatta_scenario::model::FileSystem;
 use regatta_scenario::random::Random;
 use tempfile::TempDir;
 
@@ -63,6 +64,15 @@ impl DataFolders {
         self.files.get_or_init(|| {
             Files::new(scenario.file_system, scenario.tests_disks(), seed, self.writes.clone())
         });
+    }
+
+    /// The same for a simulation in which no node crashes.
+    pub(crate) fn simulate_files_without_faults(&self, seed: u64) {
+        self.files.get_or_init(|| Files::new(FileSystem::default(), false, seed, self.writes.clone()));
+    }
+
+    pub(crate) fn shared_files(&self) -> Option<Arc<Files>> {
+        self.files.get().cloned()
     }
 
     pub fn files(&self) -> Option<&Files> {

@@ -81,6 +81,11 @@ impl Logs {
         tracing::dispatcher::get_default(Dispatch::is::<Line>)
     }
 
+    /// Adds a line as it is, with its time and its line break.
+    pub(crate) fn add(&self, node: Arc<str>, line: &str) {
+        self.kept.add(node, line.as_bytes());
+    }
+
     /// Each node's log, by name.
     pub fn texts(&self) -> BTreeMap<String, String> {
         let kept = self.kept.logs.lock();
@@ -181,10 +186,8 @@ impl Drop for Entered {
     }
 }
 
-impl io::Write for &Kept {
-    /// Adds a line to the log of the thread's node.
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let node = current_node().unwrap_or_else(|| Arc::from("harness"));
+impl Kept {
+    fn add(&self, node: Arc<str>, line: &[u8]) {
         *self.last_node.lock() = Some(node.clone());
         let mut kept = self.logs.lock();
         let log = kept.entry(node).or_default();
@@ -194,6 +197,13 @@ impl io::Write for &Kept {
             log.drain(..cut);
         }
         log.extend_from_slice(line);
+    }
+}
+
+impl io::Write for &Kept {
+    /// Adds a line to the log of the thread's node.
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.add(current_node().unwrap_or_else(|| Arc::from("harness")), line);
         Ok(line.len())
     }
 

@@ -11,10 +11,10 @@ use regatta_text::name_text;
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use super::machine::{Command, Group, Spawned, Stdout};
-use super::output::Lines;
 use super::template::{fill, fill_variables};
+use crate::behaviour::Lines;
 use crate::behaviour::Setup;
+use crate::behaviour::machine::{Command, Group, Spawned, Stdout};
 
 /// How long the output may go on after the exit. A process that the command has left behind keeps its pipes open.
 const OUTPUT_WITHIN: Duration = Duration::from_millis(200);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,6 +11,7 @@ use regatta_scenario::model::JEPSEN;
 use serde_json::json;
 
 use crate::behaviour::Setup;
+use crate::behaviour::machine::Stdout;
 use crate::history::{ClientEvent, Event, EventKind, OPERATIONS_OF, SERVICE_FAILED};
 
 /// The longest line.
@@ -18,8 +20,8 @@ const LINE_BYTES_MAX: usize = 256 << 10;
 const SHOWN_CHARS: usize = 200;
 
 /// The operations of one start of a client.
-pub(crate) struct PrintedHistory {
-    pub(crate) setup: Setup,
+pub(super) struct PrintedHistory {
+    setup: Setup,
     state: Mutex<State>,
 }
 
@@ -43,8 +45,12 @@ impl PrintedHistory {
         self.write(b"\n", Duration::ZERO);
     }
 
+    pub(super) fn stdout(self: Arc<Self>) -> Stdout {
+        Stdout::History(Box::new(move |bytes, at| self.write(bytes, at)))
+    }
+
     /// Takes one write of the client, with its time since the run's start.
-    pub(crate) fn write(&self, bytes: &[u8], at: Duration) {
+    fn write(&self, bytes: &[u8], at: Duration) {
         let state = &mut *self.state.lock();
         state.last = state.last.max(at);
         if !state.has_failed

@@ -19,10 +19,10 @@ use tokio::time::{sleep, timeout};
 
 use super::child::Child;
 use super::history::PrintedHistory;
-use super::machine::{Group, Stdout};
 use super::output::LastLines;
 use super::probe::{NoAnswer, ask, ask_until};
 use super::restart::{self, Restarting};
+use crate::behaviour::machine::{Group, Stdout};
 use crate::behaviour::{Inbox, Setup};
 use crate::history::SERVICE_FAILED;
 
@@ -120,7 +120,7 @@ impl Started {
         let last_lines = LastLines::default();
         let history = program.prints_history.then(|| Arc::new(PrintedHistory::new(setup.clone())));
         let stdout =
-            history.clone().map_or_else(|| Stdout::Lines(last_lines.logging(&setup)), Stdout::History);
+            history.clone().map_or_else(|| Stdout::Lines(last_lines.logging(&setup)), PrintedHistory::stdout);
         let child = Child::start(&program.command, stdout, last_lines.logging(&setup), &setup)?;
         let stopping = setup.stopping();
 

@@ -4,8 +4,7 @@
 //! |---|---|
 //! | `template` | fills in placeholders |
 //! | `files` | keeps a command's output for the harness |
-//! | `machine` | what a world implements to start and signal commands |
-//! | `real` | does so for `namespace`; `world::sim::programs` does so for `sim` |
+//! | `real` | implements `behaviour::machine` for `namespace`, as `world::sim::programs` does for `sim` |
 //! | `child`, `output` | a command that runs, and its lines |
 //! | `probe` | asks a program whether it is ready, or in a state |
 //! | `fault` | runs the commands of a fault |
@@ -20,7 +19,6 @@ mod fault;
 mod files;
 mod history;
 mod life;
-mod machine;
 mod node;
 mod output;
 mod probe;
@@ -33,9 +31,9 @@ pub use fault::FaultAttempt;
 pub use files::{CommandFiles, CommandOf};
 pub(crate) use life::Probing;
 pub use life::UNCLEAN_STOP;
-pub(crate) use machine::Machine;
 pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;
 pub(crate) use real::memory_kib;
 pub use restart::Restarting;
+pub(crate) use set_up::set_up;

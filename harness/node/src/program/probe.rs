@@ -13,10 +13,11 @@ use tokio::time::{sleep, timeout};
 
 use super::child::Child;
 use super::files::{CommandFiles, CommandOf, Transcript};
-use super::machine::Stdout;
-use super::output::{LastLines, Lines};
+use super::output::LastLines;
 use super::template::fill;
+use crate::behaviour::Lines;
 use crate::behaviour::Setup;
+use crate::behaviour::machine::Stdout;
 use crate::http::Request;
 
 /// The pause before a probe that has failed is asked again.

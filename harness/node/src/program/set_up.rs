@@ -8,14 +8,21 @@ use std::os::unix::ffi::OsStrExt as _;
 use regatta_scenario::model::Program;
 
 use super::child::Child;
-use super::machine::Stdout;
 use super::output::LastLines;
 use super::template::fill;
 use crate::behaviour::Setup;
+use crate::behaviour::machine::Stdout;
 
 /// # Errors
 /// A file cannot be written, or a command has failed.
 pub(crate) async fn set_up(program: &Program, setup: &Setup) -> Result<(), String> {
+    let restored = setup.machine().restore_set_up(setup);
+    if let Some(duration) = restored.map_err(|error| format!("its set-up cannot be copied: {error}"))? {
+        // A time that it has stored, as in a certificate, must not lie in the future.
+        tokio::time::sleep(duration).await;
+        return Ok(());
+    }
+
     for (name, content) in &program.files {
         let path = setup.data_path().join(name);
         let content = fill(content, setup)?;

@@ -41,19 +41,7 @@ impl RunContext {
     /// What the processes of one start of a node begin with, but for label and arguments.
     pub(crate) fn setup(&self, index: NodeIndex, starts_before: u64) -> Setup {
         let name = &self.scenario.nodes[index].name;
-        Setup {
-            label: name.clone(),
-            args: serde_json::Value::Null,
-            mailbox: None,
-            node: name.clone(),
-            seed: self.settings.seed,
-            starts_before,
-            workers: None,
-            simulated_machine: None,
-            states: Arc::default(),
-            shutdown: Arc::default(),
-            shared: self.shared.clone(),
-        }
+        Setup { starts_before, ..Setup::of_node(name, self.settings.seed, self.shared.clone()) }
     }
 
     /// The observer of `always!`, `sometimes!` and `fault_point!` for a thread that runs nodes.

@@ -15,6 +15,7 @@ mod namespace;
 mod process;
 mod pulse;
 mod running;
+mod shared_paths;
 mod sim;
 mod tasks;
 mod udp;
@@ -38,7 +39,7 @@ pub use process::{
 };
 pub use pulse::Pulse;
 pub use running::Running;
-pub use sim::{Sim, SimBackend, SimClock};
+pub use sim::{SetUps, Sim, SimBackend, SimClock, SimPrograms};
 pub use tasks::Task;
 pub use udp::CAPTURE_BYTES;
 pub(crate) use view::ProcessView;

@@ -8,6 +8,8 @@ use crate::mounts::Visible;
 pub const DATA: &str = "/regatta/data";
 /// Where a program sees the project.
 pub const PROJECT: &str = "/regatta/project";
+/// The folder beside the data folders that holds the `/tmp` and `/run` of each node. No node can have this name.
+pub const MACHINES: &str = "_machines";
 
 /// What a machine sees beside the host's files, which are read-only. All paths are the host's.
 #[derive(Debug, Clone, Default)]

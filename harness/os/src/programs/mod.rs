@@ -38,7 +38,7 @@ pub use self::api::{
     CORES, ChildId, Command, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER, Unsupported,
 };
 pub use self::handle::{Programs, support};
-pub use self::layout::{DATA, Layout, PROJECT};
+pub use self::layout::{DATA, Layout, MACHINES, PROJECT};
 #[cfg(traces_programs)]
 pub(crate) use self::{
     host::{Argument, Buffer, Memory, Plain, Puppet, SignalSet, bytes_of, raw_call},

@@ -13,6 +13,7 @@ use super::merge::merge;
 use crate::error::{Error, TrialError};
 use crate::results::{Document, scenario_name, unix_s};
 use crate::suite::Suite;
+use crate::tiers::check_not_simulated;
 use crate::trial::arm::figures_of;
 use crate::trial::{Arm, HealthMonitor};
 
@@ -133,6 +134,9 @@ impl Plan {
         for file in scenario::discover(&self.paths)? {
             let mut cells = scenario::load(&file, vocabulary).map_err(Error::Scenario)?;
             cells.retain(|cell| self.selects(cell));
+            for cell in &cells {
+                check_not_simulated(cell, self.world.unwrap_or(cell.worlds[0]))?;
+            }
             let time: Duration = cells.iter().map(|cell| cell.timeout).sum();
             selected.extend(cells);
             if !time.is_zero() {

@@ -107,8 +107,20 @@ pub(crate) fn losing_load(figure: &str) -> Option<&str> {
     figure.strip_suffix(".errors")
 }
 
+/// Refuses to measure programs in a simulation, where a slower program has the same figures.
+pub(crate) fn check_not_simulated(scenario: &Scenario, world: World) -> Result<(), Error> {
+    if !scenario.simulates_programs(world) {
+        return Ok(());
+    }
+    Err(Error::Usage(format!(
+        "`{}` cannot be measured in `sim`, where a program computes in no time; use the world `namespace`",
+        scenario.full_title()
+    )))
+}
+
 /// Refuses a metric that the scenario does not measure in this world.
 pub(super) fn check_figure(scenario: &Scenario, metric: &str, world: World) -> Result<(), Error> {
+    check_not_simulated(scenario, world)?;
     let (id, figure) = metric.split_once('.').unwrap_or_default();
     let load = scenario.loads.iter().find(|load| load.id == id);
     match load.and_then(|load| scenario.why_not_measured(load, figure, world)) {

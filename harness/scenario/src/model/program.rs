@@ -1,11 +1,11 @@
-//! Programs that the nodes of the world `namespace` run as they are, and the placeholders in their commands.
+//! Programs that nodes run as they are, and the placeholders in their commands.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_types::words;
 
-use super::{Action, Rule, Scenario, Target};
+use super::{Action, Rule, Scenario, Target, World};
 
 /// The `behaviour` of a process that is a program.
 pub const PROGRAM_BEHAVIOUR: &str = "command";
@@ -71,6 +71,31 @@ impl Scenario {
         of_programs.chain(of_steps).chain(expected).chain(of_faults)
     }
 
+    /// Whether it has any [command](Self::commands).
+    #[must_use]
+    pub fn has_commands(&self) -> bool {
+        self.commands().next().is_some()
+    }
+
+    /// Whether a node may run a process that is linked into the harness, as a program is not.
+    #[must_use]
+    pub fn has_linked_code(&self, node: &str) -> bool {
+        self.processes.iter().any(|process| process.on == node && process.program.is_none())
+            || self.steps.iter().any(|step| matches!(&step.action, Action::Spawn(spawn) if spawn.on == node))
+    }
+
+    /// Whether it has a command, and no node [has linked code](Self::has_linked_code).
+    #[must_use]
+    pub fn has_only_commands(&self) -> bool {
+        self.has_commands() && !self.nodes.iter().any(|node| self.has_linked_code(&node.name))
+    }
+
+    /// Whether this world simulates programs of it. Computing then takes no time, so no figure shows their speed.
+    #[must_use]
+    pub fn simulates_programs(&self, world: World) -> bool {
+        world == World::Sim && self.programs().next().is_some()
+    }
+
     /// The arguments and variables of all [commands](Self::commands), and the files of all programs.
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
         let files = self.programs().flat_map(|(_, program)| &program.files).map(|(_, text)| text);
@@ -99,7 +124,8 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    fn templates(&self) -> impl Iterator<Item = &Template> {
+    /// Its arguments, and the values of its variables.
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.arguments.iter().chain(self.env.iter().map(|(_, value)| value))
     }
 }

@@ -54,6 +54,8 @@ pub struct Scenario {
     pub tolerate: Vec<Tolerance>,
     /// The worlds that it can run in; the first is the default. Never empty.
     pub worlds: Vec<World>,
+    /// Whether its file has the key `worlds`.
+    pub lists_worlds: bool,
     /// Which of a node's ready processes runs next in `sim`.
     pub process_order: ProcessOrder,
     /// The sizes of the runtime's logs, pages and batches in `sim`.
@@ -169,10 +171,13 @@ impl Scenario {
     }
 
     /// Whether it can run in a world: its file lists that, or it is `docker` or `namespace` and the file lists `process`.
+    /// A file with programs that lists no world can also run in `sim`.
     #[must_use]
     pub fn runs_in(&self, world: World) -> bool {
         let encloses_processes = matches!(world, World::Docker | World::Namespace);
-        self.worlds.contains(&world) || encloses_processes && self.worlds.contains(&World::Process)
+        self.worlds.contains(&world)
+            || encloses_processes && self.worlds.contains(&World::Process)
+            || !self.lists_worlds && self.simulates_programs(world)
     }
 
     /// The world in which `explore` and `shrink` run it: `sim`, unless its file lists `namespace` and not `sim`.

@@ -73,6 +73,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
         worlds: f.words("worlds").about("Where it can run; the first is the default.").not_empty().or(vec![
             if f.context.names.with_programs.is_empty() { World::Inproc } else { World::Namespace },
         ]),
+        lists_worlds: f.has("worlds"),
         process_order: f
             .word("process_order")
             .about("Which of a node's ready processes runs next in `sim`.")

@@ -21,6 +21,7 @@ use tokio::sync::watch;
 
 use super::messages::{Order, Played, Reply};
 use super::{SOCKET_VARIABLE, ending};
+use crate::run::programs;
 use crate::run::session::{Breakpoint, RunOptions, command};
 use crate::run::verdict::RunReport;
 
@@ -61,6 +62,12 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
     let mut scenario =
         cells.into_iter().nth(order.cell).ok_or_else(|| io::Error::other("its matrix is smaller"))?;
     scenario.tolerate = order.tolerate.iter().filter_map(|name| Tolerance::from_name(name)).collect();
+
+    if order.only_sets_up {
+        // The run itself meets the same error, and reports it.
+        let _left_to_the_run = programs::fill_cache(scenario);
+        return Ok(());
+    }
 
     let mut options = RunOptions {
         seed: order.seed,

@@ -37,6 +37,8 @@ pub(super) struct Order {
     pub(super) moment: Option<Moment>,
     pub(super) live: Option<RawFd>,
     pub(super) are_panics_quiet: bool,
+    /// Whether the child only fills the cache of set-ups, and sends no reply.
+    pub(super) only_sets_up: bool,
 }
 
 /// The one line with which the child answers.

@@ -9,13 +9,16 @@ use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 use regatta_node::instrument::are_panics_quiet;
+use regatta_node::world::SetUps;
 use regatta_os::platform;
+use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::messages::{Order, Reply};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
-use crate::run::session::RunOptions;
+use crate::run::programs;
+use crate::run::session::{RunOptions, command};
 use crate::run::verdict::{EXITED, RunReport, SIMULATION_ENDED};
 
 /// Keeps the simulations in the process of the command, for a profiler, or a debugger that cannot attach.
@@ -27,10 +30,14 @@ const FIXED_VARIABLES: [(&str, &str); 2] = [("RUST_LIB_BACKTRACE", "0"), ("TZ", 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether a simulation with these options gets its own process.
-pub(in crate::run) fn is_possible(options: &RunOptions) -> bool {
+pub(in crate::run) fn is_possible(scenario: &Scenario, options: &RunOptions) -> bool {
     // Valgrind counts the instructions of one process, and the gate gives it one run.
     let is_counted = platform::is_under_valgrind();
-    options.behaviours.is_of_suite && !is_counted && std::env::var_os(ONE_PROCESS_VARIABLE).is_none()
+    // A tracer holds pipes of its programs, which a fork by another run would keep open.
+    let traces = scenario.has_commands() && options.behaviours.is_of_command && !command::is_parent();
+    (options.behaviours.is_of_suite || traces)
+        && !is_counted
+        && std::env::var_os(ONE_PROCESS_VARIABLE).is_none()
 }
 
 /// Completes the report of a run that has not started.
@@ -38,24 +45,22 @@ pub(in crate::run) fn is_possible(options: &RunOptions) -> bool {
 /// # Errors
 /// The operating system provides no process, or its result cannot be read.
 pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
-    let order = order(options, report);
-    let (mut socket, mut child) = platform::spawning(|| {
-        let (socket, far_end) = UnixStream::pair()?;
-        // macOS refuses this once the far end is closed.
-        socket.set_read_timeout(Some(LOOK_EVERY))?;
-        io::Result::Ok((socket, start(far_end.as_raw_fd(), order.live)?))
-    })?;
+    // In the process of the run, that work would move the addresses and the seeds of linked services.
+    if SetUps::are_missing(&report.scenario) {
+        carry_out(&Order { only_sets_up: true, ..order(options, report) }, options)?;
+    }
 
-    let answer = ask(&mut socket, &order, options);
-    drop(socket);
-    let status = child.wait()?;
-
-    // A process that has died has not written the end of its line.
-    let answer = answer.ok().filter(|answer| answer.ends_with('\n'));
+    let (answer, status) = carry_out(&order(options, report), options)?;
     match answer.as_deref().map(serde_json::from_str).transpose()? {
         Some(Reply::Finished(played)) => played.complete(report),
         None if options.is_stopped() => {
             report.add(Outcome::Interrupted, "interrupted", "it had no result yet".to_owned());
+        }
+        _ if report.scenario.has_only_commands() => {
+            let message = format!(
+                "the process of the simulation has ended with {status}\nsee whether the host has run out of memory"
+            );
+            programs::overrule(report, message);
         }
         _ if status.code() == Some(ENDED_AFTER_CRASH) => {
             let message = "a crash has interrupted a call on a file, and the service has ended the whole program when that \
@@ -74,6 +79,23 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
         }
     }
     Ok(())
+}
+
+/// Returns the reply of a new process, and how that has ended.
+fn carry_out(order: &Order, options: &RunOptions) -> io::Result<(Option<String>, ExitStatus)> {
+    let (mut socket, mut child) = platform::spawning(|| {
+        let (socket, far_end) = UnixStream::pair()?;
+        // macOS refuses this once the far end is closed.
+        socket.set_read_timeout(Some(LOOK_EVERY))?;
+        io::Result::Ok((socket, start(far_end.as_raw_fd(), order.live)?))
+    })?;
+
+    let answer = ask(&mut socket, order, options);
+    drop(socket);
+    let status = child.wait()?;
+
+    // A process that has died has not written the end of its line.
+    Ok((answer.ok().filter(|answer| answer.ends_with('\n')), status))
 }
 
 /// Fails a run whose process has ended before the verdict.
@@ -118,6 +140,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
         moment: options.moment.clone(),
         live: options.live.as_ref().map(|file| file.as_raw_fd()),
         are_panics_quiet: are_panics_quiet(),
+        only_sets_up: false,
     }
 }
 

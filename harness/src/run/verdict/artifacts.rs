@@ -62,6 +62,8 @@ pub(crate) struct Artifacts {
     pub(crate) disks: CrashedDisks,
     /// Where the simulated threads are, if the run may have failed because a node has stopped answering.
     pub(crate) threads: String,
+    /// What simulated programs have used of the host, each with its checksum or value.
+    pub(crate) dependencies: BTreeMap<String, String>,
     /// When the run ended.
     pub(crate) ended: Duration,
 }

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal};
 
 use super::machine::RealGroup;
 use super::processes::{Processes, is_node};
-use crate::program::machine::Group;
+use crate::behaviour::machine::Group;
 
 /// Every other process of the node's namespace is stopped, until this is dropped.
 pub(crate) struct Frozen {

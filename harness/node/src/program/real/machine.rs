@@ -15,10 +15,10 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::processes::Processes;
 use super::timed_output::TimedOutput;
+use crate::behaviour::Lines;
 use crate::behaviour::Setup;
+use crate::behaviour::machine::{Command, Group, Machine, Spawned, Stdout};
 use crate::program::files::CommandFiles;
-use crate::program::machine::{Command, Group, Machine, Spawned, Stdout};
-use crate::program::output::Lines;
 
 /// The variables that a command gets from the harness. Others would make a run depend on the shell that has started it.
 const INHERITED: [&str; 4] = ["PATH", "HOME", "LANG", "TMPDIR"];
@@ -28,11 +28,18 @@ const READ_BYTES: usize = 8 << 10;
 
 /// The namespaces that this process is in.
 #[derive(Debug)]
-pub(in crate::program) struct RealMachine;
+struct RealMachine;
 
 pub(super) struct RealGroup {
     pub(super) id: Pid,
     history: Option<Arc<TimedOutput>>,
+}
+
+impl Setup {
+    /// What runs the commands of its node.
+    pub(crate) fn machine(&self) -> &dyn Machine {
+        self.simulated_machine.as_deref().unwrap_or(&RealMachine)
+    }
 }
 
 impl Machine for RealMachine {
@@ -48,7 +55,7 @@ impl Machine for RealMachine {
         let (stdout, history) = match stdout {
             Stdout::Lines(lines) => (Some(lines), None),
             Stdout::History(history) => {
-                let (output, socket) = TimedOutput::new(history)?;
+                let (output, socket) = TimedOutput::new(history, setup.shared.recorder.clone())?;
                 command.stdout(socket).env(NODE_OPTIONS, node_options(&env, setup)?);
                 (None, Some(Arc::new(output)))
             }

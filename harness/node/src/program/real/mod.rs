@@ -13,5 +13,4 @@ mod processes;
 mod timed_output;
 
 pub(super) use freeze::Frozen;
-pub(super) use machine::RealMachine;
 pub(crate) use processes::memory_kib;

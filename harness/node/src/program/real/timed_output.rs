@@ -14,8 +14,8 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
+use crate::behaviour::machine::TimedWrites;
 use crate::history::Recorder;
-use crate::program::history::PrintedHistory;
 
 /// More than Linux lets one write to such a socket have by default.
 const WRITE_BYTES_MAX: usize = 256 << 10;
@@ -27,14 +27,15 @@ const COMPARISONS_MAX: usize = 100;
 pub(super) struct TimedOutput {
     /// It keeps writes apart. tokio only waits for it, so that type does no harm.
     socket: UnixStream,
-    history: Arc<PrintedHistory>,
+    on_write: TimedWrites,
+    recorder: Arc<Recorder>,
     /// Room for one write.
     buffer: Mutex<Vec<u8>>,
 }
 
 impl TimedOutput {
     /// Also returns the client's end.
-    pub(super) fn new(history: Arc<PrintedHistory>) -> io::Result<(Self, OwnedFd)> {
+    pub(super) fn new(on_write: TimedWrites, recorder: Arc<Recorder>) -> io::Result<(Self, OwnedFd)> {
         let (own, other) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::empty(), None)?;
         // Only this thread starts programs, so none has inherited them yet.
@@ -44,7 +45,7 @@ impl TimedOutput {
         ask_for_times(&own)?;
 
         let socket = UnixStream::from_std(own.into())?;
-        Ok((Self { socket, history, buffer: Mutex::new(vec![0; WRITE_BYTES_MAX]) }, other))
+        Ok((Self { socket, on_write, recorder, buffer: Mutex::new(vec![0; WRITE_BYTES_MAX]) }, other))
     }
 
     /// Records what the client prints, until it closes its output.
@@ -64,12 +65,12 @@ impl TimedOutput {
     /// Records what it has printed so far.
     pub(super) fn drain(&self) {
         let mut buffer = self.buffer.lock();
-        let recorder = &self.history.setup.shared.recorder;
+        let recorder = &self.recorder;
         // What is written from now on waits, so that a client cannot keep this thread for ever.
         let (started, until) = (started_at(recorder), recorder.now());
         while let Some((bytes, written)) = receive(&self.socket, &mut buffer) {
             let at = written.duration_since(started).unwrap_or_default();
-            self.history.write(&buffer[..bytes], at);
+            (self.on_write)(&buffer[..bytes], at);
             if at > until {
                 break;
             }

@@ -19,10 +19,11 @@ use serde_json::Value;
 use super::calls::Calls;
 use super::checks::Checks;
 use super::gauges::Sampler;
+use crate::behaviour::machine::Machine;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::Network;
 use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
-use crate::program::{Machine, NodePrograms, Probing};
+use crate::program::{NodePrograms, Probing};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -265,6 +266,7 @@ impl Agent {
             }
             NodeCommand::Clock { offset_ms, drift } => {
                 self.clock.set(offset_ms, drift);
+                self.setup.machine().clock_has_changed();
                 reply(())
             }
             NodeCommand::Readiness => {

@@ -1,7 +1,6 @@
 //! Starts the program of each node on a machine of its own.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -18,7 +17,6 @@ use super::folder::RunFolder;
 use super::interface::address_of;
 use super::machine::{Machine, Role};
 use super::mounts::Mounts;
-use super::shared::{self, SharedPaths};
 use super::switch::Switch;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
@@ -26,6 +24,7 @@ use crate::world::backend::{Boxed, Capture, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
 use crate::world::process::{ASK_VERSION, Enclosure as _, Launched, Launcher, NODE_VARIABLE};
+use crate::world::shared_paths::{self, SharedPaths};
 
 /// What to do where a machine cannot be made. Each of these systems fails at another stage.
 const REMEDY: &str = "it needs Linux 5.9 with the module veth, and user namespaces without privileges\n\
@@ -46,12 +45,7 @@ pub struct NamespaceLauncher {
 impl NamespaceLauncher {
     /// Prepares a run. It has to be [closed](Self::close).
     pub fn open(scenario: Arc<Scenario>, seed: u64) -> io::Result<Self> {
-        let mut hosts = "127.0.0.1 localhost\n::1 localhost\n".to_owned();
-        for (index, node) in scenario.nodes.iter().enumerate() {
-            // Writing to a string does not fail.
-            let _ = writeln!(hosts, "{} {}", address_of(index), node.name);
-        }
-        let folder = RunFolder::new(&hosts)?;
+        let folder = RunFolder::new(&shared_paths::hosts(&scenario, address_of))?;
         let shared = SharedPaths::of(&scenario, folder.path());
         let folder = Mutex::new(Some(folder));
         Ok(Self { scenario, switch: Switch::start(seed)?, shared, machines: Mutex::default(), folder })
@@ -62,7 +56,7 @@ impl NamespaceLauncher {
     /// # Errors
     /// Why this system does not allow that, and the remedy.
     pub fn check(&self, program: &Path) -> Result<(), String> {
-        if let Some(why) = shared::missing(&self.scenario) {
+        if let Some(why) = shared_paths::missing(&self.scenario) {
             return Err(why);
         }
 
@@ -100,7 +94,7 @@ impl NamespaceLauncher {
         let slow = (lost > 0).then(|| {
             format!("the switch between the nodes was too slow for {lost} frames, and dropped them")
         });
-        slow.into_iter().chain(shared::note()).chain(self.shared.notes()).collect()
+        slow.into_iter().chain(shared_paths::note()).chain(self.shared.notes()).collect()
     }
 
     fn machine(&self, command: Command, index: NodeIndex) -> io::Result<(Machine, std::process::Child)> {

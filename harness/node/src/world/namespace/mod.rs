@@ -15,7 +15,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `folder` | the run's folder, and those that killed runs have left |
-//! | `shared`, `mounts` | what the nodes see of the machine's `/tmp` and `/run`; each node's own |
+//! | `mounts` | each node's own `/tmp` and `/run` |
 //! | `enter`, `init` | what runs between `fork` and `exec` |
 //! | `interface` | the node's address, and the switch's end of its cable |
 //! | `packet`, `switch` | reads packets; passes, delays or drops them |
@@ -30,7 +30,6 @@ mod launcher;
 mod machine;
 mod mounts;
 mod packet;
-mod shared;
 mod switch;
 
 pub use launcher::NamespaceLauncher;

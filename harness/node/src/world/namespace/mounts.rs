@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use regatta_os::mounts::real;
 
 use super::folder::RunFolder;
-use super::shared::SharedPaths;
+use crate::world::shared_paths::SharedPaths;
 
 /// The mounts for one start of a node.
 pub(super) struct Mounts {

@@ -26,6 +26,7 @@ use super::executor::{Kind, OwnerId};
 use super::machine::Machine;
 use super::network::SocketId;
 use super::order::SeededOrder;
+use super::programs::SimMachine;
 use super::simulation::Sim;
 use super::socket::SimSocket;
 use super::timer::SimClock;
@@ -90,9 +91,8 @@ impl SimBackend {
             .then(|| Random::apart(context.settings.seed, &format!("tasks of {purpose}")));
         context.shared.folders.files().inspect(|files| files.renew(&name));
         let has_threads = context.scenario.nodes[launch.index].threads;
-        let threads = has_threads.then(|| {
-            sim.node_threads(&name, &context.scenario, context.settings.seed, &purpose, launch.before == 0)
-        });
+        let timing = |purpose: &str| sim.timing(&context.scenario, purpose, launch.before == 0);
+        let threads = has_threads.then(|| sim.node_threads(&name, timing(&purpose)));
         let machine = sim.machines.start(&name, &sim.system, task_order, Start::new(threads.flatten()))?;
         let _inside = machine.as_deref().map(Machine::enter);
         sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(launch.index, true));
@@ -131,7 +131,12 @@ impl SimBackend {
         let node = node.inspect_err(|_| sim.executor.end_owner(owner))?;
         let addr = node.local_addr()?;
         let workers = Arc::new(SimWorkers::new(sim.clone(), owner));
-        let platform = SimPlatform { sim: sim.clone(), owner, socket, workers };
+        let programs = sim.programs().map(|_| {
+            let timing = timing(&format!("programs of {purpose}"));
+            let has_linked_code = context.scenario.has_linked_code(&name);
+            SimMachine::new(sim, launch.index, &name, clock.clone(), timing, has_linked_code)
+        });
+        let platform = SimPlatform { sim: sim.clone(), owner, socket, workers, programs };
         let agent = Agent::new(launch.index, launch.before, node, context, clock, Arc::new(platform.clone()));
         let control_pid = agent.control_pid;
         let (agent, context) = (Mutex::new(Some(agent)), context.clone());
@@ -223,6 +228,8 @@ struct SimPlatform {
     owner: OwnerId,
     socket: SocketId,
     workers: Arc<SimWorkers>,
+    /// Set if the scenario has a command.
+    programs: Option<Arc<SimMachine>>,
 }
 
 impl NodePlatform for SimPlatform {
@@ -244,6 +251,10 @@ impl NodePlatform for SimPlatform {
 
     fn workers(&self) -> Option<Arc<dyn Workers>> {
         Some(self.workers.clone())
+    }
+
+    fn simulated_machine(&self) -> Option<Arc<dyn crate::behaviour::machine::Machine>> {
+        Some(self.programs.clone()?)
     }
 
     fn spawn(&self, task: Boxed<()>) {
@@ -289,8 +300,9 @@ impl SimControl {
         sim.system.with_sockets(|sockets| sockets.stack.crash(self.index));
     }
 
-    /// Drops the tasks that the simulation runs for the node.
+    /// Kills the node's programs, and drops the tasks that the simulation runs for it.
     fn end_tasks(&self) {
+        self.platform.programs.iter().for_each(|programs| programs.end());
         self.platform.sim.settle_threads();
         self.machine.iter().for_each(|machine| machine.pause_threads(true));
         self.machine.iter().for_each(|machine| machine.start.life.allow_changes());
@@ -360,6 +372,7 @@ impl NodeControl for SimControl {
         if let Some(machine) = self.machine.as_ref().filter(|_| !self.is_interrupted()) {
             self.platform.sim.settle_threads();
             machine.pause_threads(paused);
+            self.platform.programs.iter().for_each(|programs| programs.pause(paused));
             machine.is_paused.store(paused, Relaxed);
             machine.wake();
         }

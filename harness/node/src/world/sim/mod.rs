@@ -13,7 +13,7 @@
 //!   With `task_order = "seeded"`, the seed varies the [order of a machine's tasks](task_order).
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
 //! - The clocks and the randomness of the operating system are [simulated](system) too, and [blocking] tasks take turns.
-//! - So do all [threads] of a node with `threads = true`.
+//! - So do all [threads] of a node with `threads = true`, and those of all [programs].
 //!
 //! Tokio's own choices, as in `select!`, and statics depend on what the program has done before. So a suite starts itself
 //! anew for each run. A run repeats within one build: another may send other bytes, or draw in another order.
@@ -26,6 +26,7 @@ mod machine;
 mod machines;
 mod network;
 mod order;
+mod programs;
 mod queue;
 mod signatures;
 mod simulation;
@@ -37,5 +38,6 @@ mod timer;
 mod workers;
 
 pub use backend::SimBackend;
+pub use programs::{SetUps, SimPrograms};
 pub use simulation::Sim;
 pub use timer::SimClock;

@@ -20,6 +20,7 @@ use super::crypto::SeededCrypto;
 use super::executor::{Executor, Kind, OwnerId, Turn};
 use super::machines::Machines;
 use super::network::{Network, Timeline};
+use super::programs::SimPrograms;
 use super::queue::{EventQueue, SimEvent};
 use super::system::{SimSystem, TICK_NS};
 use super::threads::SimThreads;
@@ -40,15 +41,16 @@ const LATE_NS_MAX: u64 = 1_000_000;
 
 /// One simulation.
 pub struct Sim {
-    seed: u64,
+    pub(super) seed: u64,
     pub(super) started: Instant,
     pub(super) executor: Executor,
     pub(super) machines: Machines,
     pub(super) queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
     pub(super) system: Arc<SimSystem>,
-    /// Set if a node has the key `threads`.
+    /// Set if a node has the key `threads`, or runs a command.
     pub(super) threads: OnceLock<SimThreads>,
+    pub(super) programs: OnceLock<Arc<SimPrograms>>,
     /// With its tick. It is neither a task nor an event, so it changes nothing in the run.
     alarm: Mutex<Option<(u64, Alarm)>>,
 }
@@ -72,13 +74,19 @@ impl Sim {
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
             system,
             threads: OnceLock::new(),
+            programs: OnceLock::new(),
             alarm: Mutex::default(),
         })
     }
 
-    /// The digest of all datagrams so far.
+    /// The digest of all datagrams so far, and of all system calls of programs.
     pub fn digest(&self) -> u64 {
-        self.network.lock().digest.0
+        self.network.lock().digest.0 ^ self.programs().map_or(0, |programs| programs.tracer().digest())
+    }
+
+    /// The programs, if a node runs a command.
+    pub fn programs(&self) -> Option<&SimPrograms> {
+        self.programs.get().map(|programs| &**programs)
     }
 
     /// What the run has used that a simulation cannot repeat, each as a sentence.
@@ -191,6 +199,7 @@ impl Sim {
 
         let _inside = tokio.enter();
         self.settle_threads();
+        self.programs().inspect(|programs| programs.tracer().shut_down());
         self.executor.clear();
         self.machines.end_all();
         spawners.set_outside(None);

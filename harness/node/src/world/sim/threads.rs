@@ -21,13 +21,19 @@ use crate::history::enter_for_good;
 /// Gives a thread the log and the observers of the run.
 pub(super) type Adopt = Arc<dyn Fn() + Send + Sync>;
 
-/// The threads of a simulation in which a node has the key `threads`.
+/// The threads of a simulation in which a node has the key `threads`, or runs a command.
 pub(super) struct SimThreads {
     pub(super) all: Arc<Threads>,
     /// Set while the simulation runs.
     pub(super) adopt: Mutex<Option<Adopt>>,
     /// The event at which a thread is next due, with its time.
     timer: Mutex<Option<(u64, EventKey)>>,
+}
+
+/// When the threads of one start of a node lose their turns, and how long their syncs take.
+pub(super) struct Timing {
+    pub(super) preemption: Preemption,
+    pub(super) sync_times: Box<dyn Fn() -> [Duration; 2] + Send + Sync>,
 }
 
 impl SimThreads {
@@ -52,35 +58,21 @@ impl SimThreads {
 
 impl Sim {
     /// Lets nodes have threads that take turns. Without this call, a run has no trace of them.
-    pub(super) fn allow_threads(&self, seed: u64) {
+    pub(super) fn allow_threads(&self, seed: u64) -> Arc<Threads> {
         let threads = self.threads.get_or_init(|| SimThreads::new(seed));
         self.system.with_sockets(|sockets| sockets.threads = Some(threads.all.clone()));
+        threads.all.clone()
     }
 
-    /// What the threads of a start of this node share. `purpose` sets its choices apart from those of other starts.
+    /// What the linked threads of a start of this node share.
     pub(super) fn node_threads(
         &self,
         node: &str,
-        scenario: &Scenario,
-        seed: u64,
-        purpose: &str,
-        is_first_start: bool,
+        Timing { preemption, sync_times }: Timing,
     ) -> Option<NodeThreads> {
         let SimThreads { all, adopt, .. } = self.threads.get()?;
-        let mut preemption = match scenario.task_order {
-            TaskOrder::Seeded => Preemption::seeded(Random::apart(seed, &format!("threads of {purpose}"))),
-            _ => Preemption::at_wakes(),
-        };
         let adopt = adopt.lock().clone()?;
         let name: Arc<str> = node.into();
-        let disk = Mutex::new(Random::apart(seed, &format!("syncs of {purpose}")));
-        let latency = scenario.disk_latency;
-        let first_syncs = (is_first_start && scenario.instant_first_start).then(Mutex::<FirstSyncs>::default);
-        if first_syncs.is_some() {
-            // A thread that starves would create its files late.
-            preemption.starve_from(self.now_ns() + FirstSyncs::WITHIN_NS);
-        }
-        let system = self.system.clone();
 
         Some(NodeThreads {
             threads: all.clone(),
@@ -90,12 +82,34 @@ impl Sim {
                 enter_for_good(&name);
                 adopt();
             }),
+            sync_times,
+        })
+    }
+
+    /// `purpose` sets its choices apart from those of other starts.
+    pub(super) fn timing(&self, scenario: &Scenario, purpose: &str, is_first_start: bool) -> Timing {
+        let seed = self.seed;
+        let mut preemption = match scenario.task_order {
+            TaskOrder::Seeded => Preemption::seeded(Random::apart(seed, &format!("threads of {purpose}"))),
+            _ => Preemption::at_wakes(),
+        };
+        let disk = Mutex::new(Random::apart(seed, &format!("syncs of {purpose}")));
+        let latency = scenario.disk_latency;
+        let first_syncs = (is_first_start && scenario.instant_first_start).then(Mutex::<FirstSyncs>::default);
+        if first_syncs.is_some() {
+            // A thread that starves would create its files late.
+            preemption.starve_from(self.now_ns() + FirstSyncs::WITHIN_NS);
+        }
+        let system = self.system.clone();
+
+        Timing {
+            preemption,
             sync_times: Box::new(move || {
                 let is_instant =
                     first_syncs.as_ref().is_some_and(|first| first.lock().include(system.now_ns()));
                 if is_instant { [Duration::ZERO; 2] } else { sync_times(latency, &mut disk.lock()) }
             }),
-        })
+        }
     }
 
     /// Runs the threads that are ready.

@@ -15,7 +15,7 @@ use regatta_text::name_text;
 use super::paths::below_root;
 use super::system_files;
 use crate::mounts::{RUN, TMP, real};
-use crate::programs::{Argument, DATA, Layout, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
+use crate::programs::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
 const OWN: [&str; 6] = ["/dev", "/proc", "/regatta", "/sys", RUN, TMP];
@@ -29,8 +29,6 @@ const LINKS: [(&str, &str); 4] = [
 const SHARED_MEMORY: &str = "/dev/shm";
 /// Holds the files that are mounted over those of `/etc`.
 const SETTINGS: &str = "/regatta/etc";
-/// Lies beside the data folders. No node can have this name.
-const MACHINES: &str = "_machines";
 
 /// The root folder of a machine that runs.
 pub(super) struct Root {

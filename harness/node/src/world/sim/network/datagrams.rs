@@ -47,6 +47,8 @@ pub(crate) struct Network {
     pub(crate) capture: Option<Capture>,
     /// Over every datagram: time, sender, receiver, size, content and fate.
     pub(crate) digest: Digest,
+    /// Whether a socket of a service or a program has sent a packet to another host.
+    pub(crate) has_left_a_host: bool,
     pub(super) sockets: LiteMap<SocketId, SocketState>,
     pub(super) by_address: LiteMap<SocketAddr, SocketId>,
     next_socket: SocketId,
@@ -80,6 +82,7 @@ impl Network {
             emulator,
             capture,
             digest: Digest::default(),
+            has_left_a_host: false,
             sockets: LiteMap::new(),
             by_address: LiteMap::new(),
             next_socket: 0,

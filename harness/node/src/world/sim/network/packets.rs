@@ -59,6 +59,7 @@ impl Network {
             return Ok(delays);
         }
 
+        self.has_left_a_host = true;
         for offset in (0..bytes.max(1)).step_by(DATAGRAM_BYTES_MAX) {
             // To the fault `drop-nth`, zeros are of the kind `data`.
             let fragment = &[0; DATAGRAM_BYTES_MAX][..(bytes - offset).min(DATAGRAM_BYTES_MAX)];

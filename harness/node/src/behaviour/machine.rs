@@ -9,14 +9,13 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use rustix::process::Signal;
 
-use super::history::PrintedHistory;
-use super::output::Lines;
-use super::real::RealMachine;
-use crate::behaviour::Setup;
+use super::lines::Lines;
+use super::setup::Setup;
 
 /// One start of a node, as its commands see it.
 pub(crate) trait Machine: Debug + Send + Sync {
@@ -35,6 +34,14 @@ pub(crate) trait Machine: Debug + Send + Sync {
     fn change_durably(&self, change: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
         change()
     }
+
+    /// Fills the data folder with what this program's set-up has left before, if that is kept. Returns how long it took then.
+    fn restore_set_up(&self, _setup: &Setup) -> io::Result<Option<Duration>> {
+        Ok(None)
+    }
+
+    /// A fault has set the node's wall clock.
+    fn clock_has_changed(&self) {}
 
     /// Adds a line, with its line break, to the node's log.
     fn log(&self, line: &str);
@@ -72,9 +79,11 @@ pub(crate) struct Command {
 /// What takes the standard output of a command.
 pub(crate) enum Stdout {
     Lines(Lines),
-    /// It needs each write by itself, with its time.
-    History(Arc<PrintedHistory>),
+    History(TimedWrites),
 }
+
+/// Takes each write of a client by itself, with its time since the run's start.
+pub(crate) type TimedWrites = Box<dyn Fn(&[u8], Duration) + Send + Sync>;
 
 /// A command that has started.
 pub(crate) struct Spawned {
@@ -83,10 +92,4 @@ pub(crate) struct Spawned {
     pub(crate) exit: BoxFuture<'static, io::Result<ExitStatus>>,
     /// Passes its two outputs on, and ends when both are closed.
     pub(crate) output: BoxFuture<'static, ()>,
-}
-
-impl Setup {
-    pub(super) fn machine(&self) -> &dyn Machine {
-        self.simulated_machine.as_deref().unwrap_or(&RealMachine)
-    }
 }

@@ -7,9 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
+use regatta_os::NodeIndex;
 use regatta_os::mounts::{RUN, TMP, Visible, real};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{CommandLine, Piece, Template};
@@ -42,7 +44,7 @@ impl SharedPaths {
     pub(super) fn of(scenario: &Scenario, run_folder: &Path) -> Self {
         let mut paths = Self::default();
         let needed = [run_folder.to_owned(), project()].into_iter().chain(SYSTEM_FILES.map(PathBuf::from));
-        for path in needed.chain(scenario.shared_paths.iter().map(|path| filled(path).into())) {
+        for path in needed.chain(listed(scenario)) {
             let found = paths.resolve(&path);
             paths.visible.shared.extend(found);
         }
@@ -178,6 +180,21 @@ impl SharedPaths {
     }
 }
 
+/// The entries of `shared_paths`.
+pub(super) fn listed(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
+    scenario.shared_paths.iter().map(|path| filled(path).into())
+}
+
+/// The text that the nodes see in place of the machine's `/etc/hosts`.
+pub(super) fn hosts(scenario: &Scenario, address_of: fn(NodeIndex) -> Ipv4Addr) -> String {
+    let nodes = scenario
+        .nodes
+        .iter()
+        .enumerate()
+        .map(|(index, node)| format!("{} {}\n", address_of(index), node.name));
+    nodes.fold("127.0.0.1 localhost\n::1 localhost\n".to_owned(), |text, line| text + &line)
+}
+
 /// Says which entry of `shared_paths` this machine does not have, if there is one.
 pub(super) fn missing(scenario: &Scenario) -> Option<String> {
     scenario.shared_paths.iter().find_map(|template| {
@@ -213,7 +230,7 @@ fn listing(mut items: Vec<String>) -> Option<String> {
     (!items.is_empty()).then(|| items.join(", "))
 }
 
-fn project() -> PathBuf {
+pub(super) fn project() -> PathBuf {
     real(Path::new(".").join(files::project()))
 }
 

@@ -1,0 +1,233 @@
+//! Unmodified programs in `sim`: their world, their replays, their set-ups, and the limits of the harness.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use regatta_scenario::exit::{EXPECTATION_FAILED as FAIL, PASS, UNSUPPORTED, USAGE};
+
+use crate::folder::Folder;
+
+const IDLE: &str = "command = ['sleep', '9999']";
+const RUN: &str = "run it.toml --world sim";
+
+/// A project whose file has these keys, and one program on the node `n`.
+fn project(keys: &str, program: &str) -> Folder {
+    let folder = Folder::new();
+    folder.write(
+        "it.toml",
+        format!(
+            "about = 'x'\nnode = [{{ name = 'n' }}]\n{keys}\n[[process]]\non = 'n'\nlabel = 'it'\n{program}"
+        ),
+    );
+    folder
+}
+
+/// A step that runs a line of the shell.
+fn shell(line: &str) -> String {
+    format!("{{ run = {{ on = 'n', command = ['sh', '-c', '{line}'] }} }}")
+}
+
+#[track_caller]
+fn regatta(folder: &Folder, arguments: &str, code: u8, wanted: &[&str]) -> String {
+    let ended = folder.regatta(arguments.split(' '));
+    assert_eq!(ended.code, Some(code.into()), "{}", ended.text);
+    assert!(wanted.iter().all(|part| ended.text.contains(part)), "{wanted:?} in {}", ended.text);
+    ended.text
+}
+
+/// A file of the only stored run.
+fn stored(folder: &Folder, name: &str) -> String {
+    let mut runs = fs::read_dir(folder.path().join("target/regatta")).expect("a run is stored").flatten();
+    runs.find_map(|run| fs::read_to_string(run.path().join(name)).ok()).expect("its folder has the file")
+}
+
+fn compile(folder: &Folder, body: &str) {
+    folder.write("it.c", format!("#include <unistd.h>\nint main(void) {{ {body} }}"));
+    assert!(
+        Command::new("cc")
+            .args(["it.c", "-o", "it"])
+            .current_dir(folder.path())
+            .status()
+            .expect("cc runs")
+            .success()
+    );
+}
+
+#[test]
+fn a_file_keeps_its_world_unless_the_command_or_the_file_chooses_sim() {
+    let is_simulated = format!("step = [{}]", shell("test {{data}} = /regatta/data/n"));
+    let folder = project(&is_simulated, IDLE);
+    regatta(&folder, "run it.toml --time-factor 4", FAIL, &["--world namespace"]);
+    regatta(&folder, RUN, PASS, &[]);
+
+    regatta(&project(&format!("worlds = ['sim']\n{is_simulated}"), IDLE), "run it.toml", PASS, &[]);
+    let only_real = project(&format!("worlds = ['namespace']\n{is_simulated}"), IDLE);
+    regatta(&only_real, RUN, USAGE, &["does not list the `sim` world"]);
+}
+
+#[test]
+fn steps_reach_all_processes_of_a_program() {
+    let program = r#"command = ["sh", "-c", "setsid sh -c 'while sleep 1; do echo >tick; done' & wait"]"#;
+    let ticks = shell("rm -f tick; sleep 2; test -e tick");
+    let is_still = shell("rm -f tick; sleep 2; test ! -e tick");
+    let steps = format!(
+        "step = [{ticks}, {{ pause = {{ process = 'it' }} }}, {is_still}, {{ resume = {{ process = 'it' }} }}, {ticks},
+                 {{ kill = {{ process = 'it' }} }}, {is_still}, {{ restart = {{ node = 'n' }} }}, {ticks}, {{ stop = {{ node = 'n' }} }}]"
+    );
+    regatta(&project(&steps, program), &format!("{RUN} --twice"), PASS, &[]);
+}
+
+#[test]
+fn a_failure_replays_from_a_moved_project_until_its_script_changes() {
+    let folder = project("step = [{ sleep = '5s' }]", "command = ['sh', '{{project}}/it.sh']");
+    folder.write("it.sh", "od -N4 /dev/urandom; sleep 2; echo broken; exit 3");
+    regatta(&folder, RUN, FAIL, &["exit status: 3", "shrink it.toml --world sim"]);
+    assert!(stored(&folder, "system-calls.txt").contains("execve("));
+    assert!(stored(&folder, "log.txt").contains("it: broken"));
+
+    let moved = folder.path().join("elsewhere");
+    fs::create_dir(&moved).expect("a folder");
+    for name in ["it.toml", "it.sh", "target"] {
+        fs::rename(folder.path().join(name), moved.join(name)).expect("it moves");
+    }
+    let replay = || folder.command().current_dir(&moved).arg("replay").output().expect("the command starts");
+    let same = replay();
+    assert!(String::from_utf8_lossy(&same.stdout).contains("as recorded: the same run"), "{same:?}");
+
+    folder.write("elsewhere/it.sh", "sleep 99");
+    let mended = replay();
+    assert!(mended.status.success(), "{mended:?}");
+    assert!(String::from_utf8_lossy(&mended.stderr).contains("stored run: `it.sh`\n"), "{mended:?}");
+}
+
+#[test]
+fn a_run_that_diverges_neither_passes_nor_fails_and_names_its_first_other_call() {
+    for status in [0, 1] {
+        let step = shell(&format!("cd {{{{project}}}}/shared; echo >>count; wc count; exit {status}"));
+        let folder = project(&format!("shared_paths = ['{{{{project}}}}/shared']\nstep = [{step}]"), IDLE);
+        folder.write("shared/count", "");
+        regatta(&folder, &format!("{RUN} --twice"), UNSUPPORTED, &["do not repeat", "the runs part at line"]);
+        assert_ne!(stored(&folder, "system-calls.txt"), stored(&folder, "second-system-calls.txt"));
+        if status == 1 {
+            regatta(&folder, "explore it.toml --world sim --seeds 0..1", UNSUPPORTED, &["do not repeat"]);
+        }
+    }
+}
+
+#[test]
+fn a_call_that_is_not_modelled_is_a_limit_whatever_the_program_does_next() {
+    for next in ["return 1;", "pause();"] {
+        let folder = project("step = [{ sleep = '1s' }]", "command = ['{{project}}/it']");
+        // That is `ptrace`.
+        compile(&folder, &format!("syscall(101, 0, 0, 0, 0); {next}"));
+        regatta(&folder, RUN, UNSUPPORTED, &["a limit of the harness", "--world namespace"]);
+        regatta(&folder, "explore it.toml --world sim --seeds 2..3", UNSUPPORTED, &["does not model"]);
+    }
+}
+
+#[test]
+fn a_set_up_is_reused_until_a_file_changes_that_it_has_read() {
+    let cut = "{ fault = { power-cut = 'n', hold = '10ms' } }, { sleep = '1s' }";
+    let steps = format!("step = [{cut}, {}]", shell("cat written copy; ls -li; exit 1"));
+    let folder = project(
+        &steps,
+        &format!("{IDLE}\nfiles.written = 'kept '\nsetup = ['cp', '{{{{project}}}}/schema', 'copy']"),
+    );
+    let entries = || -> Vec<u64> {
+        let all = fs::read_dir(folder.path().join(".cache/regatta/setups")).expect("a cache").flatten();
+        let entries = all.filter(|it| it.path().extension().is_some_and(|it| it == "setup"));
+        entries.map(|it| it.metadata().expect("it exists").ino()).collect()
+    };
+
+    folder.write("schema", "first\n");
+    regatta(&folder, RUN, FAIL, &["kept first"]);
+    let made = entries();
+    regatta(&folder, "replay", FAIL, &["as recorded: the same run"]);
+    assert!(made.len() == 1 && entries() == made);
+    assert!(!stored(&folder, "system-calls.txt").contains("schema"));
+
+    folder.write("schema", "other\n");
+    regatta(&folder, "replay", FAIL, &["kept other", "stored run: `schema`"]);
+}
+
+#[test]
+fn a_set_up_that_leaves_more_than_its_data_folder_runs_each_time() {
+    for (setup, check) in [
+        ("echo >/tmp/left", "test -e /tmp/left"),
+        ("mkdir /run/left", "test -e /run/left"),
+        ("echo >/dev/shm/left", "test -e /dev/shm/left"),
+        ("mkfifo left", "test -p left"),
+        (r#"setsid sh -c "sleep 2; echo >late" & sleep 1"#, "sleep 2; test -e late"),
+    ] {
+        let folder = project(
+            &format!("step = [{}]", shell(check)),
+            &format!("{IDLE}\nsetup = ['sh', '-c', '{setup}']"),
+        );
+        regatta(&folder, RUN, PASS, &[]);
+    }
+}
+
+#[test]
+fn explore_cuts_the_power_of_a_program_and_its_file_fails_again() {
+    // The mark is durable before the data that it stands for.
+    let script = "if [ -e mark ]; then test -s data || exit 7; else echo >data; echo >mark; sync mark .; fi; exec sleep 9999";
+    let folder = project("step = [{ sleep = '1s' }]", &format!("command = ['sh', '-c', '{script}']"));
+    let search =
+        "explore it.toml --world sim --faults power-cut --seeds 1..30 --jobs 1 --fail-fast --no-shrink";
+    regatta(&folder, search, FAIL, &["exit status: 7"]);
+    regatta(&folder, "shrink --runs 5 --out small.toml", PASS, &["--world sim"]);
+    regatta(&folder, "run small.toml", FAIL, &["exit status: 7"]);
+}
+
+#[test]
+fn bench_refuses_simulated_programs() {
+    let load = "load = [{ id = 'get', from = 'n', http = { to = 'n', port = 80, path = '/' }, model = 'open', rate = 10, duration = '1s' }]\nstep = [{ load = 'get' }]";
+    regatta(
+        &project(load, IDLE),
+        "bench it.toml --world sim",
+        USAGE,
+        &["computes in no time", "`namespace`"],
+    );
+}
+
+#[test]
+fn nothing_is_left_after_the_command_is_killed() {
+    let folder = project(
+        "timeout = '1h'\nstep = [{ sleep = '50min' }]",
+        "command = ['sh', '-c', 'mkdir -p a/b; chmod 500 a; while sleep 0.001; do echo >up; done']",
+    );
+    let temporary = Folder::new();
+    let mut command = folder.command();
+    command.args(RUN.split(' ')).env("TMPDIR", temporary.path()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut child = command.spawn().expect("the command starts");
+
+    let folders = || fs::read_dir(temporary.path()).expect("it exists").flatten();
+    let has_started = eventually(|| folders().any(|it| it.path().join("n/up").exists()));
+    let processes = descendants(&child.id().to_string());
+    child.kill().expect("it runs");
+    child.wait().expect("it ends");
+
+    assert!(has_started && processes.len() >= 4, "{processes:?}");
+    // A process that only waits to be reaped has no program.
+    assert!(eventually(|| processes.iter().all(|pid| fs::read_link(format!("/proc/{pid}/exe")).is_err())));
+    assert!(eventually(|| folders().count() == 0));
+}
+
+fn descendants(parent: &str) -> Vec<String> {
+    let all = fs::read_dir("/proc").expect("it is mounted").flatten();
+    let line = format!("\nPPid:\t{parent}\n");
+    let children =
+        all.filter(|it| fs::read_to_string(it.path().join("status")).is_ok_and(|text| text.contains(&line)));
+    let children = children.map(|it| it.file_name().to_string_lossy().into_owned());
+    children.flat_map(|child| descendants(&child).into_iter().chain([child])).collect()
+}
+
+fn eventually(holds: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !holds() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    holds()
+}

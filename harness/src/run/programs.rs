@@ -1,0 +1,127 @@
+//! What the report of a simulation says about its programs: their system calls, what they depend on, and the harness's limits.
+//!
+//! A user cannot change a program so that it repeats. So a run with programs that does not repeat has met a limit, and neither
+//! its findings nor its pass count.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use regatta_node::world::{Pulse, SetUps, Sim};
+use regatta_scenario::Scenario;
+use regatta_scenario::document::Outcome;
+
+use super::limits::{self, LIMIT};
+use super::play::{STANDSTILL, STANDSTILL_MIN};
+use super::session::finding;
+use super::verdict::{Artifacts, RunReport};
+use super::watchdog::watch;
+
+/// The file of a run's folder with the system calls of its programs.
+pub(crate) const CALLS: &str = "system-calls.txt";
+/// The same for a second run that has differed.
+pub(crate) const OTHER_CALLS: &str = "second-system-calls.txt";
+/// The first line of that limit, which is the same for each seed.
+pub(crate) const DIVERGES: &str = "the programs do not repeat with the same seed";
+pub(crate) const WHY_IT_DIVERGES: &str = "look for a file of the host that changes, a write to `shared_paths`, a condition on \
+                                          `memory_kib`, or the instruction `rdrand`; or use `--world namespace`";
+
+const NO_SPEED: &str = "computing takes no virtual time, so the figures of a load show only how long programs wait; \
+                        measure their speed in `namespace`";
+
+/// Makes the set-ups of a scenario that the cache lacks. One that stands still is given up.
+pub(super) fn fill_cache(scenario: Scenario) -> io::Result<()> {
+    let pulse = Arc::new(Pulse::default());
+    let patience = scenario.timeout.max(STANDSTILL_MIN);
+    watch(&pulse.clone(), patience, || (), move || SetUps::prepare(&scenario, &pulse)).map(drop)
+}
+
+/// Completes the report of a simulation that has ended or was given up.
+pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
+    let Some(programs) = sim.programs() else { return };
+    if let Some(refusal) = programs.refusal() {
+        overrule(
+            report,
+            format!("{refusal}\nfree some memory and disk space, or make fewer runs at once with `--jobs`"),
+        );
+    }
+
+    report.notes.extend(programs.notes());
+    if report.scenario.simulates_programs(report.world) && !report.figures.is_empty() {
+        report.notes.push(NO_SPEED.to_owned());
+    }
+    // A limit can come after the verdict, or without any other finding.
+    if !report.findings.is_empty() && report.findings.iter().all(|found| found.what == LIMIT) {
+        report.artifacts.get_or_insert_default();
+    }
+    if let Some(artifacts) = &mut report.artifacts {
+        artifacts.files.insert(CALLS.to_owned(), programs.tracer().trace());
+        artifacts.dependencies = programs.dependencies();
+    }
+}
+
+/// The program or the set-up that has the turn, in words.
+pub(super) fn running(sim: &Sim, scenario: &Scenario) -> Option<String> {
+    if sim.programs().is_none() {
+        return scenario.has_commands().then(|| "a `setup`".to_owned());
+    }
+    let (node, thread) = sim.threads()?.running()?;
+    // Otherwise it may be a linked thread.
+    (!scenario.node(&node)?.threads).then(|| format!("{thread} on `{node}`"))
+}
+
+/// Makes a limit of a standstill in which a program has kept the turn. It may only have had much to compute.
+pub(super) fn excuse_standstill(running: &str, report: &mut RunReport) {
+    report.findings.retain(|found| found.what != STANDSTILL);
+    overrule(
+        report,
+        format!(
+            "a program has kept virtual time from passing\n\
+             that was {running}; a longer `timeout` allows more real time, or use `--world namespace`"
+        ),
+    );
+}
+
+/// Puts a limit in the place of the run's verdict.
+pub(crate) fn overrule(report: &mut RunReport, message: String) {
+    limits::replace_findings(report, finding(Outcome::Unsupported, LIMIT, message), "that");
+    report.judge();
+}
+
+/// Reports two runs of one seed whose system calls differ, and keeps the calls of both. Returns whether they do.
+pub(super) fn report_divergence(first: &mut RunReport, second: &RunReport) -> bool {
+    let [own, other] = [&*first, second].map(|report| calls(report.artifacts.as_deref()).to_owned());
+    let Some(place) = first_difference(&own, &other) else { return false };
+
+    let of_linked_code = if first.scenario.has_only_commands() {
+        String::new()
+    } else {
+        format!("\na linked service can be the cause too: {}", first.why_it_differs())
+    };
+    overrule(first, format!("{DIVERGES}\n{place}\n{WHY_IT_DIVERGES}{of_linked_code}"));
+    first.artifacts.get_or_insert_default().files.insert(OTHER_CALLS.to_owned(), other);
+    true
+}
+
+/// The names of what a stored run has depended on, and what a later run has found changed.
+pub(crate) fn changed<'a>(then: &'a BTreeMap<String, String>, now: &RunReport) -> Vec<&'a str> {
+    let Some(artifacts) = &now.artifacts else { return Vec::new() };
+    let differs = |(name, value): &(&String, &String)| artifacts.dependencies.get(*name) != Some(value);
+    let (changed, unused): (Vec<_>, Vec<_>) = then
+        .iter()
+        .filter(differs)
+        .map(|(name, _)| name.as_str())
+        .partition(|name| artifacts.dependencies.contains_key(*name));
+    // A changed program may need other files, which then are only a consequence.
+    if changed.is_empty() { unused } else { changed }
+}
+
+fn calls(artifacts: Option<&Artifacts>) -> &str {
+    artifacts.and_then(|artifacts| artifacts.files.get(CALLS)).map_or("", String::as_str)
+}
+
+fn first_difference(one: &str, other: &str) -> Option<String> {
+    let [one, other] = [one, other].map(|calls| calls.lines().chain(["no further call"]));
+    let (line, (one, other)) = (1..).zip(one.zip(other)).find(|(_, (one, other))| one != other)?;
+    Some(format!("the runs part at line {line} of {CALLS}\nfirst:  {}\nsecond: {}", one.trim(), other.trim()))
+}

@@ -46,7 +46,7 @@ impl Visible {
         let tmp = folder.join("tmp");
         fs::create_dir_all(&tmp)?;
         fs::set_permissions(&tmp, Permissions::from_mode(STICKY_FOR_ALL))?;
-        let run = folder.join("run");
+        let run = own_run(folder);
         remove_tree(&run)?;
         fs::create_dir(&run)?;
         copy_outline(Path::new(RUN), &run)?;
@@ -92,6 +92,11 @@ impl Visible {
         below.dedup_by(|later, earlier| later.starts_with(*earlier));
         (below != [root]).then_some(below)
     }
+}
+
+/// Where [`Visible::prepare`] makes the node's `/run`.
+pub(crate) fn own_run(folder: &Path) -> PathBuf {
+    folder.join("run")
 }
 
 /// The path without links, or as it is if it does not exist.

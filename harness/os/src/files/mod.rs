@@ -1,7 +1,7 @@
 //! The real files below `Setup::data_path` in a simulation, and what a crash or a power cut leaves of them.
 //!
 //! The kernel holds the files, so the service reads, maps and locks them as usual. The harness follows the calls that change
-//! or sync them, and keeps a model of what is durable. At a crash it builds the folder anew from that model, with new inodes.
+//! or sync them, and keeps a model of what is durable. At the crash of a linked service it builds the folder anew from that model, with new inodes.
 //! The destructors of the node run before that, and reach only the old folder. `docs/DISKS.md` says what the model promises.
 //!
 //! The model may keep more than a real disk would, but must never lose what a sync has covered. So a change that the harness
@@ -31,7 +31,7 @@
 
 mod calls;
 mod content;
-#[cfg(target_os = "linux")]
+#[cfg(shared_glibc)]
 pub(crate) mod decode;
 mod disk;
 mod kept;

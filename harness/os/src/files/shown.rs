@@ -6,6 +6,8 @@
 //! Whether the host gives a new file the inode of a removed one differs between runs, and must not show.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use super::disk::Inode;
@@ -65,7 +67,7 @@ impl Shown {
                 number: FIRST_INODE + device.files_met,
                 born: now,
                 modified: now,
-                is_removed: false,
+                is_removed: links == 0,
                 is_unsynced: false,
                 is_mapped: false,
             }
@@ -79,6 +81,18 @@ impl Shown {
     /// A new file has this inode.
     pub(crate) fn forget(&mut self, inode: Inode) {
         self.files.remove(&inode);
+    }
+
+    /// The harness is about to remove a folder.
+    pub(crate) fn forget_tree(&mut self, folder: PathBuf) {
+        let mut left = vec![folder];
+        while let Some(path) = left.pop() {
+            let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
+            self.forget(Inode::of(&metadata));
+            if metadata.is_dir() {
+                left.extend(fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()));
+            }
+        }
     }
 
     /// A new file system has this number.
@@ -104,8 +118,13 @@ impl Shown {
         file.is_unsynced = true;
     }
 
-    pub(super) fn map(&mut self, inode: Inode, now: SystemTime) {
-        self.file(inode, 0, now).is_mapped = true;
+    pub(super) fn map(&mut self, inode: Inode) {
+        self.files.entry(inode).and_modify(|file| file.is_mapped = true);
+    }
+
+    /// A file has got a name, which may be its first.
+    pub(super) fn link(&mut self, inode: Inode) {
+        self.files.entry(inode).and_modify(|file| file.is_removed = false);
     }
 
     /// A file has lost its last name.

@@ -97,6 +97,11 @@ impl TracedCaller {
             if let Some(file) = replaced.filter(|file| !has_stayed(call, file)) {
                 self.files.show(|shown| shown.remove(Inode::of(&file), self.now));
             }
+            if let Call::Link(_, to) = call
+                && let Ok(file) = fs::symlink_metadata(to.path())
+            {
+                self.files.show(|shown| shown.link(Inode::of(&file)));
+            }
             for (file, effect) in changed.into_iter().filter(|(_, effect)| *effect != Effect::Keeps) {
                 self.date(&file, effect, matches!(call, Call::Other(_)));
             }
@@ -107,9 +112,12 @@ impl TracedCaller {
 
     /// The program maps a file so that it shares its changes. Returns whether a model has that file.
     pub(crate) fn maps(&self, file: &Metadata, can_write: bool) -> bool {
-        if can_write {
-            self.files.show(|shown| shown.map(Inode::of(file), self.now));
-        }
+        self.files.show(|shown| {
+            shown.file(Inode::of(file), file.nlink(), self.now);
+            if can_write {
+                shown.map(Inode::of(file));
+            }
+        });
         let note = |disk: &mut Disk, id| {
             disk.has_mapped_for_reading(id);
             if can_write { disk.has_mapped(id) } else { Ok(()) }
@@ -127,7 +135,7 @@ impl TracedCaller {
                         Found::within(self.files.clone(), |_, disk| disk.find_mapped(mapping.inode))
                 {
                     found.with(Disk::has_mapped);
-                    self.files.show(|shown| shown.map(found.inode, self.now));
+                    self.files.show(|shown| shown.map(found.inode));
                 }
             }
         });

@@ -14,7 +14,8 @@ use regatta_text::name_text;
 
 use super::paths::below_root;
 use super::system_files;
-use crate::mounts::{RUN, TMP, real};
+use crate::files::Files;
+use crate::mounts::{RUN, TMP, own_run, real};
 use crate::programs::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
@@ -60,12 +61,18 @@ struct Builder<'a> {
 
 impl Root {
     /// `init` has all capabilities in its new namespaces.
-    pub(super) fn mount(layout: &Layout, host_name: &str, init: &mut Puppet) -> io::Result<Self> {
+    pub(super) fn mount(
+        layout: &Layout,
+        host_name: &str,
+        files: &Files,
+        init: &mut Puppet,
+    ) -> io::Result<Self> {
         let own_data = fs::canonicalize(&layout.data)?;
         let (all_data, node) =
             own_data.parent().zip(own_data.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
         let machine = all_data.join(MACHINES).join(node);
         let data = Path::new(DATA).join(node);
+        files.show(|shown| shown.forget_tree(own_run(&machine)));
 
         let mut builder = Builder::new(init, machine.join("root"))?;
         builder.add_host(&layout.project)?;
@@ -84,6 +91,11 @@ impl Root {
             shared_memory: device(SHARED_MEMORY)?,
             data: device(DATA)?,
         };
+        // An earlier machine may have had the numbers of the new file systems.
+        for device in [devices.root, devices.proc, devices.shared_memory] {
+            files.show(|shown| shown.forget_device(device));
+        }
+
         Ok(Self {
             folder: File::open(root)?,
             data,
@@ -91,11 +103,6 @@ impl Root {
             boot_id: OnceCell::new(),
             has_protected_mapping: false,
         })
-    }
-
-    /// The file systems that were made for this machine. An earlier machine may have had their numbers.
-    pub(super) const fn own_devices(&self) -> [u64; 3] {
-        [self.devices.root, self.devices.proc, self.devices.shared_memory]
     }
 }
 

@@ -53,6 +53,19 @@ fn a_restart_keeps_inode_numbers_and_tmp_and_empties_run_and_shared_memory() {
 }
 
 #[test]
+fn no_new_file_gets_the_number_of_a_removed_one() {
+    let mut rig = Rig::new(1);
+    let mut machine = rig.boot("a");
+    let mut numbers = Vec::new();
+    for _ in 0..3 {
+        let found = shell(&mut rig, machine, "touch x /run/x; stat -c %i x /run /run/x; rm x; sync");
+        numbers.extend(found.lines().map(|line| line.parse::<u64>().unwrap()));
+        machine = rig.power_cut(machine);
+    }
+    assert_eq!(BTreeSet::from_iter(&numbers).len(), 9, "{numbers:?}");
+}
+
+#[test]
 fn a_failing_disk_refuses_new_blocks_and_syncs() {
     let mut rig = Rig::new(1);
     let machine = rig.boot("a");

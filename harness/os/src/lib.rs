@@ -13,8 +13,8 @@
 
 pub mod allocation;
 #[cfg_attr(
-    not(all(shared_glibc, not(regatta_portable))),
-    expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
+    not(traces_programs),
+    expect(dead_code, unused_imports, reason = "only both front ends together call all of it")
 )]
 pub mod files;
 pub mod mounts;

@@ -47,8 +47,8 @@ pub(crate) struct Made {
     pub(crate) result: Result<isize, Errno>,
     /// What has to become durable before the call returns.
     pub(crate) syncs: Vec<Syncing>,
-    /// A fault wants to strike at this moment of the call. With [`WriteMoment::During`], the call has not been made.
-    pub(crate) awaited: Option<WriteMoment>,
+    /// Whether a fault wants to strike first. The call has not been made then.
+    pub(crate) is_held: bool,
 }
 
 /// Collects the parts of [`Made`] during a call.
@@ -57,7 +57,7 @@ pub(crate) struct Deferred {
     pub(super) thread: i32,
     pub(super) syncs: RefCell<Vec<Syncing>>,
     is_announced: bool,
-    awaited: Cell<Option<WriteMoment>>,
+    is_held: Cell<bool>,
 }
 
 /// What a run knows about the files of its programs.
@@ -82,7 +82,7 @@ impl TracedCaller {
             thread: self.thread,
             syncs: RefCell::default(),
             is_announced: self.is_announced,
-            awaited: Cell::new(None),
+            is_held: Cell::new(false),
         };
         let now = &|_| Some(self.now);
         let caller =
@@ -107,7 +107,7 @@ impl TracedCaller {
             }
             Ok(result)
         });
-        Made { result, syncs: deferred.syncs.take(), awaited: deferred.awaited.get() }
+        Made { result, syncs: deferred.syncs.take(), is_held: deferred.is_held.get() }
     }
 
     /// The program maps a file so that it shares its changes. Returns whether a model has that file.
@@ -179,12 +179,13 @@ impl TracedCaller {
 
 impl Deferred {
     pub(super) fn announce(&self, written: &Written, moment: WriteMoment) -> Result<(), Errno> {
-        let is_before = moment == WriteMoment::During;
-        if (is_before && self.is_announced) || written.announce(moment, false) == Waiting::GoesOn {
-            return Ok(());
+        if moment == WriteMoment::After {
+            written.announce(moment, false);
+        } else if !self.is_announced && written.announce(moment, false) == Waiting::Ends {
+            self.is_held.set(true);
+            return Err(Errno::AGAIN);
         }
-        self.awaited.set(Some(moment));
-        if is_before { Err(Errno::AGAIN) } else { Ok(()) }
+        Ok(())
     }
 }
 

@@ -27,12 +27,8 @@ enum Stage {
     /// The call has not been made yet.
     Make,
     /// Its data becomes durable, and the rest of its time begins.
-    Persist {
-        file: Option<Inode>,
-        rest: Duration,
-    },
-    /// The faults learn that its syncs are over.
-    Announce,
+    Persist { file: Option<Inode>, rest: Duration },
+    /// The faults learn that its syncs are over. The program goes on before they strike, so that it can confirm the write.
     Return,
 }
 
@@ -49,10 +45,10 @@ pub(super) fn resume(call: &mut Call<'_>, disks: &Disks) -> Option<Outcome> {
 /// Ends a call that does not wait for the disk.
 pub(super) fn finish(call: &mut Call<'_>, disks: &Disks, made: Made) -> Outcome {
     made.syncs.iter().try_for_each(Syncing::make_durable)?;
-    match made.awaited {
-        Some(WriteMoment::During) => after(call, disks, TIME_TO_STRIKE, Stage::Make, made),
-        Some(_) => after(call, disks, TIME_TO_STRIKE, Stage::Return, made),
-        None => advance(call, disks, Stage::Return, made),
+    if made.is_held {
+        after(call, disks, TIME_TO_STRIKE, Stage::Make, made)
+    } else {
+        answer(call, disks, &made)
     }
 }
 
@@ -72,19 +68,25 @@ fn advance(call: &mut Call<'_>, disks: &Disks, stage: Stage, made: Made) -> Outc
             if let Some(file) = file {
                 disks.files.show(|shown| shown.sync(file));
             }
-            after(call, disks, rest, Stage::Announce, made)
+            after(call, disks, rest, Stage::Return, made)
         }
-        Stage::Announce => after(call, disks, announce(&made, WriteMoment::After), Stage::Return, made),
-        Stage::Return => match made.result {
-            Err(Errno::NOSPC | Errno::DQUOT) if !disks.caller(call).has_full_disk() => {
-                Ok(Next::Limit("more room for files than the host has".to_owned()))
-            }
-            result => Ok(Next::Done(result? as u64)),
-        },
+        Stage::Return => {
+            announce(&made, WriteMoment::After);
+            answer(call, disks, &made)
+        }
     }
 }
 
-/// Returns how long the caller has to stand still for the faults.
+fn answer(call: &Call<'_>, disks: &Disks, made: &Made) -> Outcome {
+    match made.result {
+        Err(Errno::NOSPC | Errno::DQUOT) if !disks.caller(call).has_full_disk() => {
+            Ok(Next::Limit("more room for files than the host has".to_owned()))
+        }
+        result => Ok(Next::Done(result? as u64)),
+    }
+}
+
+/// Returns how long the faults need to strike.
 fn announce(made: &Made, moment: WriteMoment) -> Duration {
     let awaited = made.syncs.iter().filter(|sync| sync.announce(moment) == Waiting::Ends).count();
     if awaited > 0 { TIME_TO_STRIKE } else { Duration::ZERO }

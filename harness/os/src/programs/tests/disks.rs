@@ -85,8 +85,8 @@ fn a_failing_disk_refuses_new_blocks_and_syncs() {
 }
 
 #[test]
-fn a_program_stands_still_at_the_write_for_which_a_fault_has_waited() {
-    for (moment, name) in [(WriteMoment::During, "old\n"), (WriteMoment::After, "new\n")] {
+fn a_fault_finds_a_program_before_its_write_or_at_its_next_wait() {
+    for (moment, name, said) in [(WriteMoment::During, "old\n", ""), (WriteMoment::After, "new\n", "new\n")] {
         let mut rig = Rig::new(1);
         let [machine, other] = ["a", "b"].map(|name| rig.boot(name));
         let is_met = Arc::new(AtomicBool::new(false));
@@ -103,7 +103,7 @@ fn a_program_stands_still_at_the_write_for_which_a_fault_has_waited() {
         }
         rig.programs.pause(machine, true);
         assert_eq!(shell(&mut rig, other, "ls ../a"), name);
-        assert_eq!(rig.output(child), "");
+        assert_eq!(rig.output(child), said);
 
         rig.programs.pause(machine, false);
         assert_eq!(rig.finish(child).stdout, "new\n");

@@ -29,7 +29,8 @@ mod layout;
 mod parts;
 #[cfg(traces_programs)]
 mod sockets;
-#[cfg(all(test, traces_programs))]
+#[cfg(test)]
+#[cfg(traces_programs)]
 mod tests;
 #[cfg(traces_programs)]
 mod tracer;

@@ -186,6 +186,12 @@ static void computer(void) {
     SHOW(sched_getaffinity(0, sizeof cores, &cores) ?: CPU_ISSET(sched_getcpu(), &cores));
     SHOW(sched_getaffinity(0, 3, &cores));
     SHOW(sched_setaffinity(0, sizeof cores, &cores));
+    SHOW(sched_getaffinity(INT32_MAX, sizeof cores, &cores));
+    SHOW(sched_setaffinity(0, sizeof cores, &(cpu_set_t){0}));
+    SHOW(sched_getscheduler(-1));
+    SHOW(sched_setparam(0, &(struct sched_param){1}));
+    SHOW(sched_rr_get_interval(0, &(struct timespec){0}));
+    SHOW(setpriority(PRIO_PROCESS, 0, 19) ?: status_of(CHILD(getpriority(PRIO_PROCESS, 0))));
     SHOW(syscall(SYS_getcpu, BAD, NULL));
     SHOW(sysinfo(&info) ?: info.mem_unit == 1 && info.freeram < info.totalram);
     SHOW(sysinfo(BAD));

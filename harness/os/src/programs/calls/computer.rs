@@ -1,4 +1,4 @@
-//! The calls that would show the real computer: its cores, its memory, its load and its chance.
+//! The calls that would show the real computer: its memory, its load and its chance.
 
 use std::mem::offset_of;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use super::UPTIME_NS;
 use crate::programs::host::{ARCH_SET_CPUID, PAGE_BYTES};
-use crate::programs::{Buffer, CORES, Call, MEMORY_BYTES, Memory, Next, Only, Outcome, Parts, Rule, rules};
+use crate::programs::{Buffer, Call, MEMORY_BYTES, Memory, Next, Only, Outcome, Parts, Rule, rules};
 
 pub(super) const RULES: &[Rule] = rules![
     SYS_getrandom(Hex, Size, Flags) => getrandom,
@@ -17,21 +17,8 @@ pub(super) const RULES: &[Rule] = rules![
     SYS_mincore(Hex, Size, Hex) => mincore,
     // As on a processor that cannot trap `cpuid`. The trap is the tracer's.
     SYS_arch_prctl(Flags) if Only::OneOf(0, &[ARCH_SET_CPUID as u32]) => |_, _| Err(Errno::NODEV),
-    SYS_getcpu(Hex, Hex) => getcpu,
-    SYS_sched_getaffinity(Int, Int, Hex) => affinity,
     // The groups of the real user have no ids in a machine.
     SYS_getgroups(Int, Hex) => |call, _| if call.int(0) < 0 { Err(Errno::INVAL) } else { Ok(Next::Done(0)) },
-
-    // The seed decides which thread runs, so all threads keep the default priority.
-    SYS_sched_setaffinity(Int, Int, Hex) => |call, _| call.memory.read::<u8>(call.arguments[2]).map(|_| Next::Done(0)),
-    SYS_sched_setscheduler(Int, Int, Hex) => set_scheduler,
-    SYS_sched_getscheduler(Int) => |_, _| Ok(Next::Done(libc::SCHED_OTHER as u64)),
-    SYS_sched_setparam(Int, Hex) => |_, _| Ok(Next::Done(0)),
-    SYS_sched_getparam(Int, Hex) => |call, _| call.memory.write(call.arguments[1], &0_i32).map(|()| Next::Done(0)),
-    SYS_setpriority(Int, Int, Int) => |call, _| if call.int(2) < 0 { Err(Errno::ACCESS) } else { Ok(Next::Done(0)) },
-    SYS_getpriority(Int, Int) => |_, _| Ok(Next::Done(DEFAULT_PRIORITY)),
-    SYS_ioprio_set(Int, Int, Int) => |_, _| Ok(Next::Done(0)),
-    SYS_ioprio_get(Int, Int) => |_, _| Ok(Next::Done(0)),
 ];
 
 fn getrandom(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
@@ -99,29 +86,6 @@ fn mincore(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     Ok(Next::Done(0))
 }
 
-fn getcpu(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
-    call.memory.write_optional(call.arguments[0], &0_u32)?;
-    call.memory.write_optional(call.arguments[1], &0_u32)?;
-    Ok(Next::Done(0))
-}
-
-fn affinity(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
-    let length = call.int(1) as usize;
-    if length == 0 || !length.is_multiple_of(WORD_BYTES) {
-        return Err(Errno::INVAL);
-    }
-    call.memory.write(call.arguments[2], &((1_u64 << CORES) - 1))?;
-    Ok(Next::Done(WORD_BYTES as u64))
-}
-
-fn set_scheduler(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
-    match call.int(1) & !libc::SCHED_RESET_ON_FORK {
-        libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => Ok(Next::Done(0)),
-        libc::SCHED_FIFO | libc::SCHED_RR => Err(Errno::PERM),
-        _ => Err(Errno::INVAL),
-    }
-}
-
 fn uptime(call: &Call<'_>) -> Duration {
     Duration::from_nanos(UPTIME_NS + call.now_ns())
 }
@@ -129,7 +93,5 @@ fn uptime(call: &Call<'_>) -> Duration {
 const WORD_BYTES: usize = size_of::<u64>();
 /// The most that one call returns, by getrandom(2).
 const RANDOM_BYTES_MAX: u64 = (32 << 20) - 1;
-/// The system call returns 20 less the nice value.
-const DEFAULT_PRIORITY: u64 = 20;
 /// `USER_HZ` is 100.
 const TICK_MS: u64 = 10;

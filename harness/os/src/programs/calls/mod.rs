@@ -8,7 +8,8 @@
 //! | `system_v` | semaphores, message queues and shared memory |
 //! | `clocks` | those that read a clock or sleep |
 //! | `timers` | those that ask for a signal at a time |
-//! | `computer` | those that would show the real computer: its cores, its memory and its chance |
+//! | `computer` | those that would show the real computer: its memory, its load and its chance |
+//! | `scheduling` | those on cores and priorities |
 //! | `refused` | those that are not modelled |
 
 mod clocks;
@@ -16,6 +17,7 @@ mod computer;
 mod futexes;
 mod processes;
 mod refused;
+mod scheduling;
 mod signals;
 mod system_v;
 mod timers;
@@ -24,6 +26,7 @@ use std::ffi::c_long;
 
 pub(super) use self::clocks::UPTIME_NS;
 pub(super) use self::futexes::Futexes;
+pub(super) use self::scheduling::Scheduling;
 pub(super) use self::timers::Timers;
 use super::Rule;
 
@@ -33,6 +36,7 @@ pub(super) const RULES: &[&[Rule]] = &[
     futexes::RULES,
     processes::RULES,
     refused::RULES,
+    scheduling::RULES,
     signals::RULES,
     system_v::RULES,
     timers::RULES,

@@ -57,6 +57,7 @@ fn clone(call: &mut Call<'_>, parts: &mut Parts, flags: i32) -> Outcome {
             parts.fork(process, child);
             call.process(child).threads[0]
         };
+        call.thread_mut(new).scheduling = call.caller().scheduling;
         if has(libc::CLONE_CHILD_CLEARTID) {
             call.thread_mut(new).clear_at_exit = arguments[3];
         }

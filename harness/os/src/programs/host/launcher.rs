@@ -234,5 +234,6 @@ const NAMESPACE_RETRY_AFTER: Duration = Duration::from_millis(100);
 
 const PTRACE_REMEDY: &str = "use Linux 5.12 or later with `kernel.yama.ptrace_scope` at 0 or 1, and no `strace -f`; \
     in Docker, add `--security-opt seccomp=unconfined`";
-const NAMESPACE_REMEDY: &str = "allow user namespaces: on Ubuntu with `sysctl kernel.apparmor_restrict_unprivileged_userns=0`, \
+const NAMESPACE_REMEDY: &str = "allow user namespaces: with `user.max_user_namespaces` above 0, \
+    on Ubuntu with `sysctl kernel.apparmor_restrict_unprivileged_userns=0`, \
     in Docker with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined`";

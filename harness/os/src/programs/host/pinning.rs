@@ -14,7 +14,7 @@ pub(crate) struct Pinned {
 
 impl Pinned {
     /// Pins the calling thread and its later children to a core with the fewest runs. A failure only makes the run slower.
-    pub(crate) fn to_free_core() -> Option<Self> {
+    pub(crate) fn on_free_core() -> Option<Self> {
         let allowed = sched_getaffinity(None).ok()?;
         let mut cores: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect();
         // Linux has chosen the present core, and knows the other work of the computer too.

@@ -13,7 +13,6 @@ use crate::programs::{ChildId, MachineId, PROJECT, Settings};
 
 /// To try a program by hand, set `SCRIPT`, and perhaps `SEED`, `PROJECT`, `TRACE` (a file), `STARVE` or `LEAVE_CPUID`.
 #[test]
-#[expect(clippy::print_stdout, reason = "a person reads it")]
 fn a_script_repeats_from_its_seed() {
     let script = var("SCRIPT")
         .unwrap_or_else(|_| "date +%N & head -c 9 /dev/urandom | od; ls -il /tmp .; wait".to_owned());

@@ -15,7 +15,7 @@ use super::delivery::{Effect, Signals};
 use super::trace::Event;
 use super::traps::Processor;
 use super::{Report, rules};
-use crate::programs::calls::{Futexes, Timers};
+use crate::programs::calls::{Futexes, Scheduling, Timers};
 use crate::programs::host::{Launcher, Pinned, Puppet, Registers, SharedPage, Tracee, Watch};
 use crate::programs::{ChildId, MachineId, MachineSpec, Settings};
 use crate::system::Simulated;
@@ -94,6 +94,7 @@ pub(crate) struct Thread {
     pub(crate) registers: Registers,
     /// The futex that is cleared and woken at its end, or zero.
     pub(crate) clear_at_exit: u64,
+    pub(crate) scheduling: Scheduling,
     pub(super) node: Arc<str>,
     pub(super) attempt: Attempt,
     /// False only if no signal is pending for it.
@@ -133,7 +134,7 @@ impl Kernel {
         // The tracer holds a descriptor for each process, and for each pipe of each program.
         crate::platform::allow_many_files();
         let watch = Watch::start()?;
-        let pinned = Pinned::to_free_core();
+        let pinned = Pinned::on_free_core();
         let page = SharedPage::new()?;
         let mut launcher = Launcher::start(&page, &rules::filter())?;
 

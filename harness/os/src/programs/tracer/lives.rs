@@ -5,6 +5,7 @@ use super::delivery::Signals;
 use super::kernel::{Polling, Process, Thread};
 use super::trace::Event;
 use super::{Kernel, Place, ProcessId, Tracer};
+use crate::programs::calls::Scheduling;
 use crate::programs::host::{Status, Tracee, prepare_image};
 use crate::programs::{ChildId, MachineId};
 use crate::threads::{Key, ThreadId};
@@ -49,6 +50,7 @@ impl Kernel {
             place: Place::Free,
             registers: tracee.registers(),
             clear_at_exit: 0,
+            scheduling: Scheduling::default(),
             node: spec.name.clone(),
             attempt: Attempt::default(),
             may_have_signals: !status.pending().is_empty(),

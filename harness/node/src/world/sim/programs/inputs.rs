@@ -54,7 +54,7 @@ impl Inputs {
         let is_data = |path: &PathBuf| path.starts_with(DATA) && path != Path::new(DATA);
         let are_complete = named.as_ref().is_some_and(|paths| !paths.iter().any(is_data));
 
-        let executables = programs.tracer.executables().into_iter().map(|executable| executable.path);
+        let executables = programs.tracer.executables().into_iter();
         let of_host = named.into_iter().flatten().chain(executables).filter(|path| {
             !SIMULATED.iter().any(|it| path.starts_with(it))
                 && !OWN_FOLDERS.iter().any(|it| path == Path::new(it))

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/auxv.h>
+#include <sys/epoll.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -62,6 +63,11 @@ int main(int count, char **arguments) {
         syscall(999);
     } else if (strcmp(act, "io_uring") == 0) {
         return syscall(SYS_io_uring_setup, 0, NULL) < 0;
+    } else if (strcmp(act, "fallback") == 0) {
+        syscall(SYS_io_uring_setup, 0, NULL);
+        epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, 0);
+        syscall(SYS_io_uring_setup, 0, NULL);
+        return 3;
     } else {
         return 2;
     }

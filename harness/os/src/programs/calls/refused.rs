@@ -69,7 +69,8 @@ fn missing(_: &mut Call<'_>, _: &mut Parts) -> Outcome {
 /// The program now runs other code than it would on most computers, or gives up.
 fn missing_with_note(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let name = call.rule.name();
-    call.own_process().refused = Some(Refusal { name, at_ns: call.now_ns() });
+    let refusal = Refusal { name, at_ns: call.now_ns(), has_fallen_back: false };
+    call.own_process().refused.get_or_insert(refusal);
     call.note(format!("a program has tried `{name}`, and was told that the kernel lacks it"));
     Err(Errno::NOSYS)
 }

@@ -96,6 +96,15 @@ fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
 }
 
 #[test]
+fn a_program_that_can_do_without_io_uring_fails_on_its_own_account() {
+    let guest = Guest::build();
+    let mut rig = Rig::new(1);
+    let (_, child) = guest.start(&mut rig, "fallback");
+    assert_eq!(rig.finish(child).status.code(), Some(3));
+    assert!(rig.programs.notes().concat().contains("`io_uring_setup`"));
+}
+
+#[test]
 fn the_main_thread_takes_a_signal_for_its_process() {
     let guest = Guest::build();
     for seed in 0..6 {

@@ -82,6 +82,8 @@ pub(crate) struct Process {
 pub(crate) struct Refusal {
     pub(crate) name: &'static str,
     pub(crate) at_ns: u64,
+    /// Whether it has used `epoll` since, and so has another way. libuv tries io_uring for each of its loops.
+    pub(crate) has_fallen_back: bool,
 }
 
 pub(crate) struct Thread {

@@ -71,6 +71,7 @@ impl Kernel {
         let [main] = process.threads[..] else { unreachable!("`execve` ends all other threads") };
         process.has_lost_main = false;
         process.is_dumpable = true;
+        process.refused = None;
         process.signals.fault_action = None;
         let Process { tracee, pid, .. } = *process;
 
@@ -120,7 +121,9 @@ impl Kernel {
         if status == libc::SIGKILL {
             return Some("a `SIGKILL` from outside the run (the computer may lack memory)".to_owned());
         }
-        let refusal = process.refused.filter(|it| self.now_ns() - it.at_ns < GIVES_UP_WITHIN_NS)?;
+        let refusal = process
+            .refused
+            .filter(|it| !it.has_fallen_back && self.now_ns() - it.at_ns < GIVES_UP_WITHIN_NS)?;
         Some(format!("`{}` (the program has failed right after that call was refused)", refusal.name))
     }
 

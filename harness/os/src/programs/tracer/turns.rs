@@ -162,9 +162,16 @@ impl Kernel {
         thread.attempt = Attempt { began_ns, ..Attempt::default() };
         thread.polling.calls += 1;
 
-        let process = thread.process;
-        self.process_mut(process).calls += 1;
-        if self.process(process).calls % CALLS_PER_REPORT == 1 {
+        let Thread { process, registers, .. } = *thread;
+        let process = self.process_mut(process);
+        if let Some(refusal) = &mut process.refused {
+            refusal.has_fallen_back |= matches!(
+                registers.orig_rax.cast_signed(),
+                libc::SYS_epoll_ctl | libc::SYS_epoll_wait | libc::SYS_epoll_pwait
+            );
+        }
+        process.calls += 1;
+        if process.calls % CALLS_PER_REPORT == 1 {
             self.report_progress();
         }
     }

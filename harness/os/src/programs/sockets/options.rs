@@ -139,10 +139,17 @@ const ABSENT: [(c_int, c_int); 5] = [
     (IPPROTO_TCP, libc::TCP_INQ),
 ];
 
-/// The first two are answered in `ip`, and the others only change speed.
-const UNREMARKABLE: [(c_int, c_int); 6] = [
+/// The options that the model does not follow, and that the report need not name.
+const UNREMARKABLE: [(c_int, c_int); 10] = [
+    // `ip` answers these.
     (IPPROTO_IP, libc::IP_PKTINFO),
     (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO),
+    // Go and MariaDB always set these. They only allow addresses that no node has, whose use fails with an error.
+    (SOL_SOCKET, libc::SO_BROADCAST),
+    (IPPROTO_IP, libc::IP_FREEBIND),
+    // These only change speed, or save ports.
+    (SOL_SOCKET, libc::SO_PRIORITY),
+    (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT),
     (IPPROTO_TCP, libc::TCP_CORK),
     (IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
     (IPPROTO_TCP, libc::TCP_FASTOPEN),

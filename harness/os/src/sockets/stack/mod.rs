@@ -239,7 +239,10 @@ impl Stack {
         let is_bound_here = self.bound(host, protocol, to.port()).any(|(_, it)| it.receives_at(to.ip()));
         let route = self.hosts.route(host, protocol, to, is_bound_here);
         let to_host = route.inspect_err(|_| self.remarks.add(Remark::Unreachable, host, to))?;
-        if self.hosts.is_local(to.ip()) && !is_bound_here {
+        // A program's `getaddrinfo` connects a UDP socket to each address that it sorts, and sends nothing.
+        let only_asks =
+            protocol == Protocol::Udp && !matches!(body, Body::Udp(_)) && self.hosts.is_isolated(host);
+        if self.hosts.is_local(to.ip()) && !is_bound_here && !only_asks {
             let remark = if to_host == host { Remark::Unbound(protocol) } else { Remark::ForeignLoopback };
             self.remarks.add(remark, host, to);
         }

@@ -135,6 +135,20 @@ mod tests {
     use crate::sockets::hosts::EPHEMERAL_PORTS;
 
     #[test]
+    fn an_unbound_udp_port_is_named_only_once_a_program_sends_to_it() {
+        let mut stack = Stack::default();
+        stack.hosts.add("n");
+        stack.hosts.isolate(0);
+        let kind = SocketKind { host: 0, protocol: Protocol::Udp, is_v6: false };
+        let id = stack.open(kind, Options::default()).unwrap();
+
+        stack.connect(id, ([127, 0, 0, 1], 53).into()).unwrap();
+        assert!(stack.remarks.notes(&stack.hosts).is_empty());
+        stack.send(id, &[b"a"], None).unwrap();
+        assert!(stack.remarks.notes(&stack.hosts)[0].contains("no node has bound for UDP"));
+    }
+
+    #[test]
     fn a_host_without_a_free_port_is_named() {
         let mut stack = Stack::default();
         stack.hosts.add("n");

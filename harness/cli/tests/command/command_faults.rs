@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::folder::Folder;
 use crate::namespaces::{once, shell};
-use crate::restarts::{WORLDS, ends_with};
+use crate::restarts::ends_with;
 
 /// Two programs that note their starts in `log`, and refuse a damaged journal. The keys define the fault `it`.
 fn with_fault(keys: &str) -> String {
@@ -104,17 +104,16 @@ fn an_undo_that_the_service_keeps_refusing_is_a_finding() {
 fn explore_schedules_a_command_and_the_shrunk_file_replays_it() {
     let folder = Folder::new();
     let file = with_fault("on = 'one'\ndown = true\ncommand = ['sh', '-c', 'echo {{seed}} > journal']");
-    folder.write("scenarios/it.toml", format!("worlds = {WORLDS:?}\n{file}{}", step("sleep = '1s'")));
-    let found =
-        folder.regatta(["explore", "--seeds", "1..20", "--jobs", "1", "--fail-fast", "--report", "runs"]);
+    folder
+        .write("scenarios/it.toml", format!("worlds = ['sim']\ncalm = '1s'\n{file}{}", step("sleep = '1s'")));
+    let found = folder.regatta(["explore", "--seeds", "1..20", "--jobs", "1", "--fail-fast", "--no-shrink"]);
     assert!(found.code == Some(1) && found.text.contains("exit status: 7"), "{}", found.text);
 
-    let shrunk = regatta_scenario::discover([folder.path().join("runs")]).expect("it has files").remove(0);
-    let text = fs::read_to_string(&shrunk).expect("it is text");
+    let shrunk = folder.regatta(["shrink", "--runs", "12", "--out", "shrunk.toml"]);
+    let text = fs::read_to_string(folder.path().join("shrunk.toml")).expect(&shrunk.text);
     let strikes = Vec::from_iter(text.lines().filter(|line| line.contains("command = \"it\"")));
     assert!(matches!(strikes[..], [one] if one.contains("on = \"n") && one.contains("seed = ")), "{text}");
 
-    folder.write("shrunk.toml", text);
     assert_eq!(folder.regatta(["run", "shrunk.toml"]).code, Some(1));
     let again = folder.regatta(["replay"]);
     assert!(again.code == Some(1) && again.text.contains("as recorded: the same run"), "{}", again.text);

@@ -23,7 +23,7 @@ pub(crate) const CALLS: &str = "system-calls.txt";
 pub(crate) const OTHER_CALLS: &str = "second-system-calls.txt";
 /// The first line of that limit, which is the same for each seed.
 pub(crate) const DIVERGES: &str = "the programs do not repeat with the same seed";
-pub(crate) const WHY_IT_DIVERGES: &str = "look for a file of the host that changes, a write to `shared_paths`, a condition on \
+pub(crate) const WHY_IT_DIVERGES: &str = "look for a file or a variable that has changed, a write to `shared_paths`, a condition on \
                                           `memory_kib`, or the instruction `rdrand`; or use `--world namespace`";
 
 const NO_SPEED: &str = "computing takes no virtual time, so the figures of a load show only how long programs wait; \

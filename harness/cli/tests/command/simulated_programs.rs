@@ -68,6 +68,18 @@ fn a_file_keeps_its_world_unless_the_command_or_the_file_chooses_sim() {
 }
 
 #[test]
+fn a_host_that_forbids_namespaces_is_unsupported_and_gets_the_remedy() {
+    let folder = project("step = [{ sleep = '1s' }]", IDLE);
+    // A user that is not mapped may not make a further namespace (user_namespaces(7)).
+    let mut command = Command::new("unshare");
+    command.args(["--user", env!("CARGO_BIN_EXE_regatta")]).args(RUN.split(' ')).current_dir(folder.path());
+
+    let output = command.output().expect("the command starts");
+    assert_eq!(output.status.code(), Some(UNSUPPORTED.into()), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("sysctl"), "{output:?}");
+}
+
+#[test]
 fn steps_reach_all_processes_of_a_program() {
     let program = r#"command = ["sh", "-c", "setsid sh -c 'while sleep 1; do echo >tick; done' & wait"]"#;
     let ticks = shell("rm -f tick; sleep 2; test -e tick");

@@ -91,6 +91,11 @@ impl Programs {
         self.with(|tracer| tracer.kernel.memory_kib(machine)).unwrap_or(0)
     }
 
+    /// Whether no process of any command is left on a machine.
+    pub fn is_empty(&self, machine: MachineId) -> bool {
+        self.with(|tracer| tracer.kernel.processes_of(machine).is_empty()).unwrap_or(true)
+    }
+
     /// Starts a command.
     ///
     /// # Errors

@@ -50,6 +50,10 @@ impl Programs {
         match *self {}
     }
 
+    pub fn is_empty(&self, _: MachineId) -> bool {
+        match *self {}
+    }
+
     pub fn spawn(&self, _: MachineId, _: Command) -> io::Result<ChildId> {
         match *self {}
     }

@@ -8,12 +8,13 @@
 
 use std::path::Path;
 
+use regatta_scenario::World;
 use regatta_scenario::model::Level;
 use regatta_scenario::model::{INSTRUCTIONS, SYSCALLS};
 use serde::{Deserialize, Serialize};
 
 use super::counters::{Counter, PerMessage, TwoLengths, parse};
-use super::{Metric, Verdict, paired_metrics};
+use super::{Metric, Verdict, check_not_simulated, paired_metrics};
 use crate::error::{Error, TrialError};
 use crate::suite::{Program, Suite};
 
@@ -84,6 +85,7 @@ pub(crate) fn compare(
     progress: &mut dyn FnMut(&str),
 ) -> Result<Counts, Error> {
     let (scenario, metrics) = paired_metrics(scenario, &head.info.vocabulary)?;
+    check_not_simulated(&scenario, World::Sim)?;
     let folder = tempfile::tempdir()?;
     let lengths = TwoLengths::write(parse(&scenario.source)?, folder.path(), "counts")?;
     let mut counts = Counts::default();

@@ -53,7 +53,9 @@ pub(crate) fn trials() -> Vec<Trial> {
             let name = format!("reach::the_table_holds_for_{kind:?}_in_{place}").to_lowercase();
             let trial = Trial::test(name, move || Ok(check_column(kind, world)?));
             let is_linux = cfg!(all(target_os = "linux", not(regatta_portable)));
-            trials.push(trial.with_ignored_flag(world == World::Docker || !is_linux));
+            // Each column runs a command.
+            let lacks_tracer = world == World::Sim && !cfg!(target_arch = "x86_64");
+            trials.push(trial.with_ignored_flag(world == World::Docker || !is_linux || lacks_tracer));
         }
     }
     trials.push(Trial::test("reach::check_names_a_fault_that_cannot_reach_its_node", || {

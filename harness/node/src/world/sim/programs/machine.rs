@@ -33,8 +33,6 @@ pub(in crate::world::sim) struct SimMachine {
     id: OnceLock<MachineId>,
     /// Whether linked code may have files of the node open.
     has_linked_code: bool,
-    /// Each output of a command holds a clone, until all processes of that command have ended.
-    outputs: Arc<()>,
 }
 
 /// Dropping it kills the group.
@@ -76,7 +74,6 @@ impl SimMachine {
             spec: Mutex::new(Some(spec)),
             id: OnceLock::new(),
             has_linked_code,
-            outputs: Arc::default(),
         })
     }
 
@@ -105,15 +102,15 @@ impl SimMachine {
     }
 
     pub(super) fn has_processes(&self) -> bool {
-        Arc::strong_count(&self.outputs) > 1
+        self.id.get().is_some_and(|id| !self.run.tracer.is_empty(*id))
     }
 
     /// The sink keeps a receiver of `open` until the tracer drops it.
-    fn sink(&self, mut output: Stdout, open: &watch::Sender<()>, setup: &Setup) -> Sink {
+    fn sink(mut output: Stdout, open: &watch::Sender<()>, setup: &Setup) -> Sink {
         let recorder = setup.shared.recorder.clone();
-        let counted = (open.subscribe(), self.outputs.clone());
+        let receiver = open.subscribe();
         Box::new(move |bytes| {
-            let _kept = &counted;
+            let _kept = &receiver;
             match &mut output {
                 Stdout::Lines(lines) => lines.write(bytes),
                 // One thread runs at a time, so the order of the events is that of the writes, also within one moment.
@@ -136,8 +133,8 @@ impl Machine for SimMachine {
         let command = programs::Command {
             arguments,
             env: all_variables.into_iter().collect(),
-            stdout: self.sink(stdout, &open, setup),
-            stderr: self.sink(Stdout::Lines(stderr), &open, setup),
+            stdout: Self::sink(stdout, &open, setup),
+            stderr: Self::sink(Stdout::Lines(stderr), &open, setup),
         };
 
         let tracer = self.run.tracer.clone();

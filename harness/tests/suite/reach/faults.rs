@@ -42,7 +42,7 @@ pub(super) fn proofs(kind: Kind) -> Vec<Proof> {
             // A node takes no command while it is down or paused.
             format!(
                 "{{ await = \"'heard' in nodes[0].states && !faults.exists(id, faults[id].active)\" }},
-                 {{ run = {{ on = 'a', command = ['test', '-e', '{symptom}'], retry = true }} }}"
+                 {{ run = {{ on = 'a', command = ['test', '-e', '/tmp/{symptom}'], retry = true }} }}"
             )
         } else {
             format!("{{ await = \"'{symptom}' in nodes[0].states\" }}")

@@ -32,7 +32,7 @@ pub(super) fn keys(kind: Kind) -> (&'static str, String) {
         Kind::Program => {
             let program = std::env::current_exe().expect("this program");
             let command = format!("{program:?}, '{ARGUMENT}', '{{{{ip}}}}', '{{{{a.ip}}}}'");
-            let states = "{ heard = { command = ['test', '-e', 'heard'] } }";
+            let states = "{ heard = { command = ['test', '-e', '/tmp/heard'] } }";
             ("cluster = false", format!("name = 'witness', command = [{command}], states = {states}"))
         }
     }
@@ -57,7 +57,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     });
 }
 
-/// The `main` of a program. It reports each symptom as a file.
+/// The `main` of a program. It reports each symptom as a file in `/tmp`, which no fault of the disk reaches.
 pub(crate) fn main() -> io::Result<()> {
     let address = |index| std::env::args().nth(index).and_then(|it| it.parse().ok()).expect("an address");
     block_on(serve(address(2), address(3), Witness { folder: ".".into(), ..Witness::default() }))
@@ -177,7 +177,7 @@ impl Witness {
                 setup.record("noticed", &symptom);
                 setup.report_state(symptom, true);
             }
-            None => fs::write(symptom, "").expect("the data folder takes it"),
+            None => fs::write(format!("/tmp/{symptom}"), "").expect("the node's own folder takes it"),
         }
     }
 }

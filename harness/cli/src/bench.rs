@@ -4,7 +4,7 @@ use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_harness::world::DockerOptions;
 use regatta_perf::Error;
-use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, measure, store};
+use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, UrlLoad, measure, store};
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_scenario::World;
@@ -13,7 +13,7 @@ use regatta_text::exit;
 
 use super::output::{Outputs, Progress, Shown, keep};
 
-/// Measure latency, throughput and costs of load scenarios.
+/// Measure latency, throughput and costs of load scenarios, or of the server at a URL.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Each scenario runs several times, in fresh processes and random order. The result is stored in results/runs with a \
@@ -34,6 +34,8 @@ pub(super) struct BenchArgs {
     outputs: Outputs,
     #[command(flatten)]
     docker: DockerOptions,
+    #[command(flatten)]
+    url_load: UrlLoad,
     /// What `cargo bench` passes to every benchmark.
     #[arg(long = "bench", hide = true)]
     cargo: bool,
@@ -46,6 +48,7 @@ impl BenchArgs {
         let read = |name: &Option<String>| name.as_ref().map(|name| store::read(&results, name)).transpose();
         let (baseline, stored) = (read(&self.baseline)?, read(&self.stored)?);
         let plan = self.plan()?;
+        let url = self.url_load.url(&plan)?;
         let in_containers = plan.world == Some(World::Docker);
         if let Some(baseline) = &baseline {
             let machine = match &stored {
@@ -67,14 +70,21 @@ impl BenchArgs {
             return Ok(if baseline.is_some() { benchmark.exit_code() } else { exit::PASS });
         }
         self.save.as_deref().map_or(Ok(()), |name| store::check_place(&results, name))?;
-        let mut suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
+        let stop = Stop::new(terminal.interruption());
+        // A running server needs no code of the project, so nothing is built for it.
+        let mut suite = if url.is_some() { Suite::of_this_program(stop) } else { Suite::open(choice, stop) }?;
         if in_containers {
             let machine = self.docker.machine(&suite.info.machine)?;
             suite = suite.in_containers(self.docker.arguments(), machine);
         }
+        let scratch = tempfile::tempdir()?;
         let mut measurement = {
             let mut progress = Progress::new(terminal);
-            measure(&suite, &results, &plan, &mut |text| progress.show(text))?
+            let progress = &mut |text: &str| progress.show(text);
+            match url {
+                Some(url) => self.url_load.measure(url, scratch.path(), &suite, &plan, progress)?,
+                None => measure(&suite, &results, &plan, progress)?,
+            }
         };
         compare(&mut measurement.benchmark, &ScenarioFiles::read(measurement.files.clone()));
         let folder = keep(terminal, || {

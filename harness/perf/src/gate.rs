@@ -209,6 +209,14 @@ pub fn run_within(
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
     plan.check()?;
+    for (runs, file) in [(counts, plan.method.counts()), (paired, plan.method.paired())] {
+        if runs
+            && scenario::load(file, &suite.info.vocabulary).iter().flatten().any(scenario::Scenario::has_url)
+        {
+            let why = "sends to a `url`, so both builds would measure the same server; use `regatta bench --baseline`";
+            return Err(format!("`{}` {why}", scenario::name_text(file)).into());
+        }
+    }
     if paired {
         sides::check_measured(suite, plan.method.paired())?;
     }

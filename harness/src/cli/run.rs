@@ -22,7 +22,7 @@ use crate::report::folder;
 use crate::report::json::{Document, document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Job, Progress, RunOptions, RunReport, run_all};
-use crate::world::{DockerOptions, runs_programs};
+use crate::world::{DockerOptions, URL_NOT_NAMED, runs_programs};
 
 /// The most runs of one command: all reports are kept until the end.
 const RUNS_MAX: usize = 1_000_000;
@@ -119,6 +119,8 @@ impl Run {
         let (accept, time_factor) = (self.accept, self.time_factor);
         let mut options = RunOptions { accept, time_factor, explain: self.explain, ..terminal.options() };
         options.docker.clone_from(&self.docker);
+        // The web page names files too, but a click must not send a load to another machine.
+        options.allow_urls = !self.live;
         options.docker.keep = self.keep;
         if let Some(world) = self.world.filter(|world| self.needs_docker() && *world != World::Docker) {
             return Err(Failure::usage(format!(
@@ -262,6 +264,8 @@ impl Run {
         let world = self.world.unwrap_or(if self.needs_docker() { World::Docker } else { first });
         if scenario.is_long(world) && !self.long {
             Err(format!("tagged `{}`; run it with --long", scenario.long_tag()))
+        } else if scenario.has_url() && !self.paths.contains(&scenario.file) {
+            Err(URL_NOT_NAMED.to_owned())
         } else if world == World::Docker && self.world.is_none() && !self.needs_docker() {
             Err("it starts containers; run it with --world docker".to_owned())
         } else if !scenario.runs_in(world) {

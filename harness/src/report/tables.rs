@@ -5,7 +5,9 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Detection, Figures, P95_US, SATURATION_RATE, interval_ends, time_text};
+use regatta_scenario::document::{
+    Detection, Figures, P95_US, RequestTimes, SATURATION_RATE, interval_ends, time_text,
+};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -67,6 +69,19 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
 /// A load without its rate and its response times, which would look like the speed of a program.
 pub(super) fn load_counts(load: &Figures) -> String {
     format!("{} replies, {}", grouped(load.replies), plural(load.errors, "error"))
+}
+
+/// A line for each named request of a load.
+pub(super) fn named_requests(load: &Figures, has_times: bool) -> Vec<String> {
+    let requests = RequestTimes::read(&load.log);
+    let width = requests.percentiles().map(|(name, ..)| name.len()).max().unwrap_or(0);
+    let lines = requests.percentiles().map(|(name, times, lost)| {
+        let [p50, p99] = [times.p50_us, times.p99_us].map(time_text);
+        let lost = if lost > 0 { format!(", {} lost", grouped(lost)) } else { String::new() };
+        let latency = if has_times { format!("p50 {p50:>8}  p99 {p99:>8}  ") } else { String::new() };
+        format!("{name:width$}  {latency}{} answered{lost}", grouped(times.count))
+    });
+    lines.collect()
 }
 
 /// Loads, latency before throughput. Empty without loads in real time: `sim` does not show speed.

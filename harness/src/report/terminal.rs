@@ -178,6 +178,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         self.previous_build(report);
         for (id, load) in &report.figures {
             self.load(id, load, report, "");
+            let has_times = !report.scenario.simulates_programs(report.world);
+            for line in tables::named_requests(load, has_times) {
+                writeln!(self.out, "{INDENT}    {line}");
+            }
             self.loss(load, "");
             if let Some(stall) = load.stall() {
                 self.stall(&stall, "");

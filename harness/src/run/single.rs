@@ -59,6 +59,9 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     if world::lacks_sockets(&scenario, world, &options.behaviours) {
         missing.push(world::NO_SOCKETS.to_owned());
     }
+    if scenario.has_url() && !options.allow_urls {
+        missing.push(world::URL_NOT_NAMED.to_owned());
+    }
     missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
     let reach = world::Reach { scenario: &scenario, world, behaviours: &options.behaviours };
     missing.extend(reach.refusals());

@@ -147,6 +147,7 @@ fn trials(folder: &Path, behaviours: &Behaviours, command: &Arc<str>, ignores_lo
     for (name, (scenario, world)) in names(folder, &tests).into_iter().zip(tests) {
         let is_ignored = ignores_long && scenario.is_long(world)
             || world == World::Docker
+            || scenario.has_url()
             || lacks_sockets(&scenario, world, behaviours)
             || needs_linux(&scenario, world).is_some();
         trials.push(

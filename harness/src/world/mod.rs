@@ -40,5 +40,5 @@ pub use previous::{PreviousBuild, PreviousBuildError};
 pub(crate) use reach::Reach;
 pub use support::unsupported;
 pub(crate) use support::{
-    NO_SOCKETS, cannot_run_programs, lacking_faults, lacks_sockets, needs_linux, runs_programs,
+    NO_SOCKETS, URL_NOT_NAMED, cannot_run_programs, lacking_faults, lacks_sockets, needs_linux, runs_programs,
 };

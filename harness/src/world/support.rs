@@ -27,12 +27,19 @@ fn reason(need: Capability, world: World) -> String {
         format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
     } else if needs_namespaces(need) {
         format!("{need} needs the world `namespace` or `sim`")
+    } else if need == Capability("key", "url") {
+        "a load with `url` leaves the run, so it needs the world `inproc` or `process`, and is never explored"
+            .to_owned()
     } else if needs_simulated_disk(need) {
         format!("{need} needs the world `sim`, on Linux with a dynamically linked glibc")
     } else {
         format!("the `{world}` world does not support {need} yet")
     }
 }
+
+/// Why a scenario does not run whose load leaves the run.
+pub(crate) const URL_NOT_NAMED: &str =
+    "it sends to a `url`; give its file by name to `regatta run` or `regatta bench`";
 
 /// Why a simulation is unsupported whose service has sockets, where those cannot be simulated.
 pub(crate) const NO_SOCKETS: &str = "the sockets of a service are simulated only on Linux, with a dynamically linked glibc; use `inproc` or `process`";
@@ -102,6 +109,7 @@ fn supports(scenario: &Scenario, world: World, need: Capability) -> bool {
         ("model", "curve" | "search over rates") => {
             world != World::Sim || !scenario.loads.iter().any(seeks_limit_of_processor)
         }
+        ("key", "url") => matches!(world, World::Inproc | World::Process),
         ("key", "during_write" | "after_write") => world == World::Sim,
         _ if needs_namespaces(need) => matches!(world, World::Namespace | World::Sim),
         _ if needs_simulated_disk(need) => world == World::Sim,

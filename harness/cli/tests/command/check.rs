@@ -71,8 +71,8 @@ fn a_path_that_is_not_there_and_a_wrong_flag_are_usage_errors() {
 }
 
 /// The pages that describe scenario files.
-const REFERENCE: [&str; 6] =
-    ["SCENARIOS.md", "STEPS.md", "FAULTS.md", "EXPECTATIONS.md", "LOADS.md", "SERVICE-CODE.md"];
+const REFERENCE: [&str; 7] =
+    ["SCENARIOS.md", "STEPS.md", "FAULTS.md", "EXPECTATIONS.md", "LOADS.md", "HTTP.md", "SERVICE-CODE.md"];
 
 fn page(name: &str) -> String {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");

@@ -53,4 +53,7 @@ mod signals;
 mod simulated_programs;
 mod stored;
 mod terminal;
+mod urls;
 mod users_text;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod web_servers;

@@ -6,32 +6,32 @@
 use std::error::Error;
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
+use hyper::header::{HOST, HeaderValue};
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
 
+use super::endpoint::{Endpoint, Stream};
 use super::response::unknown;
 use crate::behaviour::Failure;
 
 /// A request as hyper takes it.
-pub(super) type Outgoing = hyper::Request<Full<Bytes>>;
+pub(crate) type Outgoing = hyper::Request<Full<Bytes>>;
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    to: SocketAddr,
+    host: HeaderValue,
     sender: http1::SendRequest<Full<Bytes>>,
     /// Reads and writes the socket when it is polled. `None` when the connection has ended.
     driver: Option<Box<http1::Connection<Socket, Full<Bytes>>>>,
@@ -42,9 +42,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(to: SocketAddr) -> io::Result<Self> {
-        let stream = TcpStream::connect(to).await?;
-        stream.set_nodelay(true)?;
+    pub(super) async fn open(to: Endpoint) -> io::Result<Self> {
+        let stream = to.connect().await?;
         let is_writing = Arc::new(AtomicBool::new(false));
         let socket = Socket { stream: TokioIo::new(stream), is_writing: is_writing.clone() };
 
@@ -56,18 +55,18 @@ impl Connection {
             .handshake(socket)
             .await
             .map_err(io::Error::other)?;
-        Ok(Self { to, sender, driver: Some(Box::new(driver)), is_writing, idle_since: None })
+        Ok(Self { host: to.host, sender, driver: Some(Box::new(driver)), is_writing, idle_since: None })
     }
 
     /// Sends a request, and returns when the head of the response has arrived.
     pub(super) async fn send(&mut self, mut request: Outgoing) -> Result<hyper::Response<Incoming>, Failure> {
-        let host = || self.to.to_string().try_into().expect("an address has no control character");
-        request.headers_mut().entry(hyper::header::HOST).or_insert_with(host);
+        request.headers_mut().entry(HOST).or_insert_with(|| self.host.clone());
 
-        let mut response = pin!(self.sender.try_send_request(request));
+        let mut response = pin!(unconstrained(self.sender.try_send_request(request)));
         let response = poll_fn(|cx| {
             self.drive(cx);
-            response.as_mut().poll(cx)
+            // Only the driver completes the response. With the real waker, each response would make the task run once more.
+            response.as_mut().poll(&mut Context::from_waker(Waker::noop()))
         });
         // hyper hands a request back only if it has written no byte of it.
         response.await.map_err(|failed| match failed.message() {
@@ -83,8 +82,13 @@ impl Connection {
         cx: &mut Context<'_>,
     ) -> Poll<Result<Option<Bytes>, Failure>> {
         loop {
-            self.drive(cx);
-            let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(cx)) else { break };
+            // A short body has arrived with the head, and the driver has nothing more to do.
+            let mut frame = Pin::new(&mut *body).poll_frame(&mut Context::from_waker(Waker::noop()));
+            if frame.is_pending() {
+                self.drive(cx);
+                frame = Pin::new(&mut *body).poll_frame(cx);
+            }
+            let Some(frame) = ready!(frame) else { break };
             // Any other frame has trailers.
             if let Ok(part) = frame.map_err(|error| unknown(cause(&error)))?.into_data() {
                 return Poll::Ready(Ok(Some(part)));
@@ -92,11 +96,19 @@ impl Connection {
         }
 
         // A server may answer first and read afterwards. Nothing would write the rest of the request later.
+        if self.is_writing.load(Relaxed) {
+            self.drive(cx);
+        }
         if self.driver.is_some() && self.is_writing.load(Relaxed) {
             Poll::Pending
         } else {
             Poll::Ready(Ok(None))
         }
+    }
+
+    /// Whether the connection is worth keeping after a response. This costs less than the check before its next use.
+    pub(super) fn has_stayed_open(&mut self) -> bool {
+        self.sender.is_ready() || self.is_reusable()
     }
 
     /// Whether the connection can carry another request, as far as is known without waiting.
@@ -134,8 +146,21 @@ fn cause(error: &hyper::Error) -> String {
 /// It offers no vectored writes, so hyper sends the head and the body in one write.
 #[derive(Debug)]
 struct Socket {
-    stream: TokioIo<TcpStream>,
+    stream: TokioIo<Box<dyn Stream>>,
     is_writing: Arc<AtomicBool>,
+}
+
+impl Socket {
+    /// Notes whether a write has to wait. After the server's close, its result is `discarded`.
+    fn handle_written<T>(&self, written: Poll<io::Result<T>>, discarded: T) -> Poll<io::Result<T>> {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+
+        self.is_writing.store(written.is_pending(), Relaxed);
+        written.map(|written| match written {
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(discarded),
+            other => other,
+        })
+    }
 }
 
 impl Read for Socket {
@@ -144,24 +169,24 @@ impl Read for Socket {
         cx: &mut Context<'_>,
         buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        Pin::new(&mut self.stream).poll_read(cx, buffer).map(|read| match read {
+            // Many servers close without the alert of TLS. hyper still notices a body that is shorter than it was announced.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+            other => other,
+        })
     }
 }
 
 impl Write for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        use io::ErrorKind::{BrokenPipe, ConnectionReset};
-
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.is_writing.store(written.is_pending(), Relaxed);
-        written.map(|written| match written {
-            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(bytes.len()),
-            other => other,
-        })
+        self.handle_written(written, bytes.len())
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        // TLS may still hold the end of the request.
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.handle_written(flushed, ())
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -1,6 +1,7 @@
 //! A small HTTP/1.1 client, whose errors say whether the request may have taken effect.
 
 mod connection;
+mod endpoint;
 mod events;
 mod pool;
 mod request;
@@ -8,9 +9,14 @@ mod response;
 mod server;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "https")]
+mod tls;
 
+pub(crate) use connection::Outgoing;
+pub(crate) use endpoint::Endpoint;
 pub use events::{Event, Events};
 pub use pool::{Answer, Pool};
-pub(crate) use pool::{CLIENT_LIMITS, ON_HINDRANCE, OnHindrance};
+pub(crate) use pool::{BodyUse, CLIENT_LIMITS, ON_HINDRANCE, OnHindrance, Reply};
 pub use request::Request;
+pub(crate) use request::{is_plain_in_path, percent_encode};
 pub use response::Response;

@@ -9,10 +9,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use hyper::HeaderMap;
 use regatta_os::allocation::uncounted_future;
 use tokio::time::Instant;
 
-use super::connection::Connection;
+use super::connection::{Connection, Outgoing};
+use super::endpoint::Endpoint;
 use super::request::Request;
 use super::response::Response;
 use super::server::{Attempt, Server};
@@ -55,6 +57,13 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
+/// An [`Answer`] with its headers.
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Vec<u8>,
+}
+
 /// Gets the address of a server whose request did not take the straight way, and words about that server that say why.
 pub(crate) type OnHindrance = Arc<dyn Fn(SocketAddr, &str) + Send + Sync>;
 
@@ -64,14 +73,19 @@ tokio::task_local! {
 }
 
 /// What becomes of the body of a response.
-enum BodyUse {
+pub(crate) enum BodyUse {
     Keep,
+    /// It is dropped as it arrives, so it may have any size.
     Discard,
 }
 
 impl Pool {
     /// A pool without connections yet.
     pub fn new(servers: impl IntoIterator<Item = SocketAddr>) -> Self {
+        Self::of(servers.into_iter().map(Endpoint::plain))
+    }
+
+    pub(crate) fn of(servers: impl IntoIterator<Item = Endpoint>) -> Self {
         Self {
             servers: servers.into_iter().map(Server::new).collect(),
             turn: Arc::default(),
@@ -91,16 +105,18 @@ impl Pool {
     /// # Errors
     /// Like [`Request::send`] and [`Response::bytes`]. The text has no address, so it can be the kind of a failure in a load.
     pub async fn send(&self, request: &Request) -> Result<Answer, Failure> {
-        uncounted_future(self.exchange(request, BodyUse::Keep)).await
+        let Reply { status, body, .. } =
+            uncounted_future(self.exchange(&|| request.outgoing(), BodyUse::Keep)).await?;
+        Ok(Answer { status, body })
     }
 
-    /// Like [`send`](Self::send), but drops the body as it arrives, so the body may have any size.
-    pub(crate) async fn send_for_status(&self, request: &Request) -> Result<u16, Failure> {
-        Ok(self.exchange(request, BodyUse::Discard).await?.status)
-    }
-
-    async fn exchange(&self, request: &Request, body_use: BodyUse) -> Result<Answer, Failure> {
-        let outgoing = request.outgoing()?;
+    /// Like [`send`](Self::send). hyper consumes a request, so `request` makes it anew if it has to be sent again.
+    pub(crate) async fn exchange(
+        &self,
+        request: &(dyn Fn() -> Result<Outgoing, Failure> + Sync),
+        body_use: BodyUse,
+    ) -> Result<Reply, Failure> {
+        let outgoing = request()?;
         let is_safe = outgoing.method().is_safe();
         let no_connection = |error| Failure::NoEffect(format!("no connection: {}", reason(&error)));
         let (server, connection) = self.connect().await.map_err(no_connection)?;
@@ -123,21 +139,22 @@ impl Pool {
                 let Some(count) = count else { return Err(failure) };
 
                 // A server that takes no new connection has failed after all.
-                let connection = Connection::open(server.address).await.map_err(|_| failure)?;
+                let connection = server.attempt().opening.await.map_err(|_| failure)?;
                 count(server.address, "closed an idle connection, so a request was sent again");
-                Response::fetch(connection, request.outgoing()?).await?
+                Response::fetch(connection, request()?).await?
             }
         };
         let took = begun.elapsed();
 
-        let mut answer = Answer { status: response.status(), body: Vec::new() };
+        let status = response.status();
+        let mut body = Vec::new();
         match body_use {
-            BodyUse::Keep => answer.body = response.read_body().await?,
+            BodyUse::Keep => body = response.read_body().await?,
             BodyUse::Discard => while response.next_part().await?.is_some() {},
         }
         let kept_for = response.header("Keep-Alive").and_then(keep_alive_timeout);
         server.handle_answered(response.connection, took, kept_for);
-        Ok(answer)
+        Ok(Reply { status, headers: response.headers, body })
     }
 
     /// Races attempts to connect as RFC 8305 does: the next begins when one fails or is overdue, and the earlier attempts go on.

@@ -10,6 +10,7 @@ use regatta_os::allocation::uncounted_future;
 use serde::Serialize;
 
 use super::connection::{Connection, Outgoing};
+use super::endpoint::Endpoint;
 use super::response::Response;
 use crate::behaviour::Failure;
 
@@ -27,16 +28,8 @@ impl Request {
     /// A request without a body. In `path`, spaces, control characters, `"`, `<`, `>`, backticks and all that is not ASCII are
     /// percent-encoded. As in a browser, a `#` and what follows it are not sent.
     pub fn new(method: &str, path: impl Display) -> Self {
-        let mut encoded = String::new();
-        for byte in path.to_string().bytes() {
-            if byte.is_ascii_graphic() && !b"\"<>`".contains(&byte) {
-                encoded.push(byte.into());
-            } else {
-                // Writing to a string does not fail.
-                let _ = write!(encoded, "%{byte:02X}");
-            }
-        }
-        Self { method: method.to_owned(), path: encoded, headers: Vec::new(), body: Vec::new() }
+        let path = percent_encode(&path.to_string(), is_plain_in_path);
+        Self { method: method.to_owned(), path, headers: Vec::new(), body: Vec::new() }
     }
 
     /// Adds a header. Its name is sent in title case, such as `Last-Event-Id`.
@@ -70,14 +63,10 @@ impl Request {
             request.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
 
             let no_connection = |error| Failure::NoEffect(format!("no connection to {to}: {error}"));
-            Response::fetch(Connection::open(to).await.map_err(no_connection)?, request).await
+            Response::fetch(Connection::open(Endpoint::plain(to)).await.map_err(no_connection)?, request)
+                .await
         })
         .await
-    }
-
-    /// Whether HTTP allows its method, its path and its headers.
-    pub(crate) fn is_allowed(&self) -> bool {
-        self.outgoing().is_ok()
     }
 
     pub(super) fn outgoing(&self) -> Result<Outgoing, Failure> {
@@ -100,6 +89,24 @@ impl fmt::Debug for Request {
         let Self { method, path, headers, body } = self;
         write!(f, "{} {path} {headers:?} {}", method.escape_debug(), body.escape_ascii())
     }
+}
+
+/// Whether a byte of a path or a query is sent as it is written.
+pub(crate) fn is_plain_in_path(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"\"<>`".contains(&byte)
+}
+
+pub(crate) fn percent_encode(text: &str, is_plain: fn(u8) -> bool) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if is_plain(byte) {
+            encoded.push(byte.into());
+        } else {
+            // Writing to a string does not fail.
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
 }
 
 /// Checks a part of a request.

@@ -5,8 +5,8 @@ use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::Bytes;
+use hyper::HeaderMap;
 use hyper::body::Incoming;
-use hyper::header::HeaderName;
 use regatta_os::allocation::uncounted;
 use serde::de::DeserializeOwned;
 
@@ -18,7 +18,8 @@ use crate::behaviour::Failure;
 #[derive(Debug)]
 pub struct Response {
     status: u16,
-    headers: Vec<(HeaderName, String)>,
+    /// Each value is UTF-8.
+    pub(super) headers: HeaderMap,
     body: Incoming,
     /// Why the body broke off. hyper says that once, and then reports an ordinary end.
     failure: Option<Failure>,
@@ -28,12 +29,12 @@ pub struct Response {
 impl Response {
     /// Sends a request, and waits for the head of its response.
     pub(super) async fn fetch(mut connection: Connection, request: Outgoing) -> Result<Self, Failure> {
-        let (head, body) = connection.send(request).await?.into_parts();
-        let headers = head
-            .headers
-            .iter()
-            .map(|(name, value)| (name.clone(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
-        Ok(Self { status: head.status.as_u16(), headers: headers.collect(), body, failure: None, connection })
+        let (mut head, body) = connection.send(request).await?.into_parts();
+        for value in head.headers.values_mut().filter(|value| !value.as_bytes().is_ascii()) {
+            let text = String::from_utf8_lossy(value.as_bytes()).into_owned();
+            *value = text.try_into().expect("a replacement is no control character");
+        }
+        Ok(Self { status: head.status.as_u16(), headers: head.headers, body, failure: None, connection })
     }
 
     /// The status code.
@@ -45,10 +46,7 @@ impl Response {
     /// The first header with this name, in any case.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers
-            .iter()
-            .find(|(other, _)| other.as_str().eq_ignore_ascii_case(name))
-            .map(|(_, value)| value.as_str())
+        str::from_utf8(self.headers.get(name)?.as_bytes()).ok()
     }
 
     /// Reads the whole body as text. Bytes that are not UTF-8 are replaced.

@@ -14,10 +14,12 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use super::connection::Connection;
+use super::endpoint::Endpoint;
 
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) address: SocketAddr,
+    endpoint: Endpoint,
     state: Mutex<State>,
 }
 
@@ -45,8 +47,8 @@ pub(super) struct Attempt {
 }
 
 impl Server {
-    pub(super) fn new(address: SocketAddr) -> Self {
-        Self { address, state: Mutex::default() }
+    pub(super) fn new(endpoint: Endpoint) -> Self {
+        Self { address: endpoint.address, endpoint, state: Mutex::default() }
     }
 
     pub(super) fn take_idle(&self) -> Option<Connection> {
@@ -66,7 +68,7 @@ impl Server {
     }
 
     pub(super) fn attempt(&self) -> Attempt {
-        Attempt { begun: Instant::now(), opening: Box::pin(Connection::open(self.address)) }
+        Attempt { begun: Instant::now(), opening: Box::pin(Connection::open(self.endpoint.clone())) }
     }
 
     /// Completes when an attempt that began at this time has taken longer than this server should need.
@@ -125,7 +127,7 @@ impl Server {
         keeps: Option<Duration>,
     ) {
         connection.idle_since = Some(Instant::now());
-        let reusable = connection.is_reusable().then_some(connection);
+        let reusable = connection.has_stayed_open().then_some(connection);
         let mut state = self.state.lock();
         state.idle.extend(reusable);
         // An attempt that has outlasted an outage took far longer than a round trip.

@@ -144,7 +144,8 @@ async fn an_early_answer_counts_whether_the_server_then_closes_or_reads_on() {
             }
         };
 
-        let both = async { tokio::join!(server, pool.send_for_status(&upload)) };
+        let client = async { pool.send(&upload).await.map(|answer| answer.status) };
+        let both = async { tokio::join!(server, client) };
         assert_eq!(timeout(DEADLINE, both).await, Ok(((), Ok(204))), "{reads_on}");
     }
 }

@@ -8,15 +8,17 @@ use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
 
+use super::requests::RowsError;
+use crate::world::{Cause, NodeError};
+
 /// Why a load has no figures: the run proves nothing about speed.
 #[derive(Debug, Error)]
 pub(crate) enum LoadError {
     /// The load has no sender or receiver, for this reason.
     #[error("{0}")]
     NoPeer(&'static str),
-    /// A request has a placeholder for this environment variable.
-    #[error("its requests need the environment variable `{0}`, as text; set it")]
-    Variable(String),
+    #[error(transparent)]
+    Input(#[from] InputError),
     /// A sender's process ended early.
     #[error("a sender ended before it had measured")]
     Ended(#[from] RecvError),
@@ -75,4 +77,22 @@ pub(crate) enum LoadError {
          second was still rising; use `model = \"open\"`"
     )]
     NoLimit { in_flight: u64, rate: f64 },
+}
+
+/// What a load needs from outside the run, and lacks. No fault causes this, so no run tolerates it.
+#[derive(Debug, Error)]
+pub(crate) enum InputError {
+    #[error("its requests need the environment variable `{0}`, as text; set it")]
+    Variable(String),
+    #[error("the file `{path}` cannot be used: {why}")]
+    File { path: String, why: RowsError },
+    #[error("no request was sent to {name}: {why}")]
+    Server { name: String, why: io::Error },
+}
+
+impl From<LoadError> for NodeError {
+    fn from(error: LoadError) -> Self {
+        let cause = if matches!(error, LoadError::Input(_)) { Cause::Refused } else { Cause::Other };
+        Self::with_cause(cause, error)
+    }
 }

@@ -35,7 +35,8 @@ mod trial;
 
 pub(crate) use meter::Meter;
 pub use nodes::merge_nodes;
-pub(crate) use requests::{RequestNumbers, Requester};
+pub(crate) use requests::{LoadStates, Requester};
+pub use requests::{RequestTotal, RequestTotals, WrongBody};
 pub(crate) use run::run;
 pub(crate) use saturation::time_for_search;
 pub(crate) use slices::Slices;

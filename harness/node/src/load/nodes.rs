@@ -1,8 +1,8 @@
 //! The figures of a load that several nodes have sent at the same time.
 
 use regatta_scenario::document::{
-    Failures, Figures, Hindrances, Interval, P95_US, Percentiles, merge, read_log, read_lost, write_log,
-    write_lost,
+    Failures, Figures, Hindrances, Interval, P95_US, Percentiles, RequestTimes, merge, read_log, read_lost,
+    write_log, write_lost,
 };
 
 /// The figures of all nodes together. Response times are merged as histograms, since percentiles cannot be averaged. Each node
@@ -59,6 +59,7 @@ pub fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, String> {
         allocations_per_message: per_message(|of| of.allocations_per_message),
         log: write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times)))
             + &write_lost(nodes.iter().flat_map(|node| read_lost(&node.log)))
+            + &nodes.iter().map(|node| RequestTimes::read(&node.log).log()).collect::<String>()
             + &failures.log()
             + &hindrances.log(),
         ..nodes[0].clone()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{Failures, Figures, Hindrances, P95_US, Percentiles};
+use regatta_scenario::document::{Failures, Figures, Hindrances, P95_US, Percentiles, RequestTimes};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
@@ -25,6 +25,8 @@ pub(super) struct Trial {
     pub(super) times: IntervalHistograms,
     /// All response times; filled by [`finish`](Self::finish).
     pub(super) whole: Histogram<u64>,
+    /// The times of each named request.
+    pub(super) named: RequestTimes,
     /// Why requests were lost, if they went through a client.
     pub(super) failures: Failures,
     /// What the generator did to requests through a client, warm-up included.
@@ -50,6 +52,7 @@ impl Trial {
             elapsed: Duration::ZERO,
             times: IntervalHistograms::new(load.amount.length()),
             whole: histogram(),
+            named: RequestTimes::default(),
             failures: Failures::default(),
             hindrances: Hindrances::default(),
             handled: 0,
@@ -78,6 +81,7 @@ impl Trial {
         self.figures.replies += other.figures.replies;
         self.figures.errors += other.figures.errors;
         self.figures.out_of_order += other.figures.out_of_order;
+        self.named.add_all(&other.named);
         self.failures.add_all(&other.failures);
         self.hindrances.add_all(&other.hindrances);
         self.handled += other.handled;
@@ -117,8 +121,11 @@ impl Trial {
         }
         let steps = if trials.len() > 1 { trials } else { &[] };
         let steps = steps.iter().map(|trial| trial.figures.clone()).collect();
-        let log =
-            self.times.log(&load.id) + &self.failures.log() + &self.hindrances.log() + &self.figures.log;
+        let log = self.times.log(&load.id)
+            + &self.named.log()
+            + &self.failures.log()
+            + &self.hindrances.log()
+            + &self.figures.log;
         Ok(Figures { log, steps, ..self.figures.clone() })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The files lie beside the data folders, which the harness and all nodes see. So an output also outlives a crash of its node.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -9,9 +10,11 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use crate::behaviour::SharedState;
+use crate::load::{RequestTotal, RequestTotals};
 
 /// So much of each attempt's output is kept: twice the longest answer, which leaves as much for the standard error.
 const OUTPUT_BYTES_MAX: usize = 2 << 20;
+const TOTALS: &str = "requests.json";
 
 /// The folder of those files.
 pub struct CommandFiles(PathBuf);
@@ -47,6 +50,17 @@ impl CommandFiles {
     /// The file for which `{{history}}` stands.
     pub fn history(&self) -> PathBuf {
         self.0.join("history.edn")
+    }
+
+    /// Writes the counts for which `{{loads.ID.NAME.sent}}` and its like stand, by the id of the load.
+    pub fn write_totals(&self, loads: &BTreeMap<String, RequestTotals>) -> io::Result<()> {
+        fs::write(self.0.join(TOTALS), serde_json::to_vec(loads)?)
+    }
+
+    /// The counts of the requests with one name. A load that has never begun has sent nothing.
+    pub(crate) fn total(&self, load: &str, name: &str) -> io::Result<RequestTotal> {
+        let loads: BTreeMap<String, RequestTotals> = serde_json::from_slice(&fs::read(self.0.join(TOTALS))?)?;
+        Ok(loads.get(load).and_then(|totals| totals.get(name)).cloned().unwrap_or_default())
     }
 
     /// What a command has printed on a node in its last two attempts. Its time limit may have cut the last one short.

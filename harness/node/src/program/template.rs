@@ -40,6 +40,12 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
                 let path = files.map_err(|error| format!("the history has no folder: {error}"))?.history();
                 text.push(setup.machine().seen(path));
             }
+            Piece::Requests { load, name, count } => {
+                let total = CommandFiles::open(&setup.shared).and_then(|files| files.total(load, name));
+                let total =
+                    total.map_err(|error| format!("the counts of requests cannot be read: {error}"))?;
+                text.push(total.count(*count).to_string());
+            }
             Piece::Seed => {
                 let purpose = format!("program {} {}", setup.label, setup.starts_before);
                 text.push(Random::apart(setup.seed, &purpose).below(PROGRAM_SEEDS).to_string());

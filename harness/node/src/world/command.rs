@@ -70,6 +70,8 @@ pub enum NodeCommand {
     /// Run the load of the scenario with this index, to these processes; the first of them has this label.
     /// Replies [`Figures`](regatta_scenario::document::Figures).
     Load { load: usize, to: Vec<Pid>, label: String },
+    /// Replies the [`RequestTotals`](crate::load::RequestTotals) of the load with this id.
+    RequestTotals { load: String },
     /// Replies whether all mailboxes and connection queues are empty.
     IsIdle,
     /// Replies the label of a process, as an `Option<String>`.

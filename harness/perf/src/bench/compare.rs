@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use regatta_scenario::document::FigureInfo;
 use regatta_scenario::document::lost::{self, LOST};
+use regatta_scenario::document::{FigureInfo, RequestTimes};
 use serde::{Deserialize, Serialize};
 
 use super::settings::evident_differences;
@@ -182,16 +182,21 @@ fn gone<'a>(before: &'a LoadResult, now: &'a LoadResult) -> impl Iterator<Item =
 }
 
 fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
-    let changes = FigureInfo::all().filter_map(|figure| {
-        let higher_is_better = figure.higher_is_better?;
-        let (was, is) = (*before.figures.get(figure.name)?, *now.figures.get(figure.name)?);
+    let of_load =
+        FigureInfo::all().filter_map(|figure| Some((figure.name.to_owned(), figure.higher_is_better?)));
+    let of_requests = now.named_requests().flat_map(|request| {
+        ["p50_us", "p99_us"].map(|time| (RequestTimes::figure_name(request, time), false))
+    });
+
+    let changes = of_load.chain(of_requests).filter_map(|(figure, higher_is_better)| {
+        let (was, is) = (*before.figures.get(&figure)?, *now.figures.get(&figure)?);
         let worse = match (was.median, is.median) {
             (LOST, LOST) => 0.0,
             (LOST, _) => -1.0,
             (_, LOST) => LOST,
             (was, is) => worse_by(was, is, higher_is_better)?,
         };
-        let (earlier, later) = (before.bounds(figure.name)?, now.bounds(figure.name)?);
+        let (earlier, later) = (before.bounds(&figure)?, now.bounds(&figure)?);
         let rounds = if before.rounds.min(now.rounds) < ROUNDS_MIN {
             Rounds::Few
         } else if later.min <= earlier.max && later.max >= earlier.min {
@@ -201,8 +206,7 @@ fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
         } else {
             Rounds::Worse
         };
-        let (load, figure) = (now.title(), figure.name.to_owned());
-        Some(Change { load, figure, before: was, now: is, worse, rounds })
+        Some(Change { load: now.title(), figure, before: was, now: is, worse, rounds })
     });
     changes.collect()
 }

@@ -23,7 +23,7 @@ const STARTUP_TIME: Duration = Duration::from_secs(30);
 /// What to measure.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
-    /// Scenario files, and folders to search for *.toml; files without a load are skipped.
+    /// Scenario files, and folders to search for *.toml; files without a load are skipped, and so are files with a `url` in a folder. Or the URL of a running server.
     #[arg(value_name = "PATH", default_value = "scenarios/load")]
     pub paths: Vec<PathBuf>,
     /// Run each scenario N times.
@@ -65,6 +65,16 @@ pub fn measure(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Measurement, Error> {
+    measure_named(suite, plan, &|file| scenario_name(results, file), progress)
+}
+
+/// The same, where `name_of` gives each file its name in the results.
+pub(super) fn measure_named(
+    suite: &Suite,
+    plan: &Plan,
+    name_of: &dyn Fn(&Path) -> String,
+    progress: &mut dyn FnMut(&str),
+) -> Result<Measurement, Error> {
     let (files, cells) = plan.files(&suite.info.vocabulary)?;
     // Each run builds too, but a first build may take longer than a run is given.
     for command in BuildCommand::all(&cells) {
@@ -82,7 +92,7 @@ pub fn measure(
         random.shuffle(&mut order);
         for index in order {
             let (file, timeout) = &files[index];
-            let name = scenario_name(results, file);
+            let name = name_of(file);
             progress(&format!("round {round} of {}: {name}", plan.rounds));
             let arm =
                 Arm { program: suite.placed(&suite.program), scenario: file.clone(), world: plan.world };
@@ -119,7 +129,7 @@ pub fn measure(
         failures,
         comparison: None,
     };
-    let files = files.into_iter().map(|(file, _)| (scenario_name(results, &file), file)).collect();
+    let files = files.into_iter().map(|(file, _)| (name_of(&file), file)).collect();
     Ok(Measurement { benchmark, runs, files })
 }
 
@@ -131,9 +141,14 @@ impl Plan {
     fn files(&self, vocabulary: &Vocabulary) -> Result<(Vec<TimedFile>, Vec<Scenario>), Error> {
         let mut files = Vec::new();
         let mut selected = Vec::new();
+        let mut has_skipped_url = false;
         for file in scenario::discover(&self.paths)? {
             let mut cells = scenario::load(&file, vocabulary).map_err(Error::Scenario)?;
             cells.retain(|cell| self.selects(cell));
+            if cells.iter().any(Scenario::has_url) && !self.paths.contains(&file) {
+                has_skipped_url = true;
+                continue;
+            }
             for cell in &cells {
                 check_not_simulated(cell, self.world.unwrap_or(cell.worlds[0]))?;
             }
@@ -146,7 +161,13 @@ impl Plan {
 
         if files.is_empty() {
             let filter = self.filter.as_ref().map(|text| format!(" matches --filter {text:?}"));
-            let help = if self.long { "" } else { "; one that is tagged `long` needs --long" };
+            let help = if has_skipped_url {
+                "; one with a `url` runs only if you name its file"
+            } else if self.long {
+                ""
+            } else {
+                "; one that is tagged `long` needs --long"
+            };
             return Err(format!("no scenario with a load to run{}{help}", filter.unwrap_or_default()).into());
         }
         Ok((files, selected))

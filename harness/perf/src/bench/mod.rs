@@ -12,18 +12,20 @@
 // | `compare` | the changes since a stored run |
 // | `settings` | how the loads of two runs differ |
 // | `store` | writes and reads the folder of a run |
+// | `url` | makes the scenarios for a running server |
 
 mod compare;
 mod measure;
 mod merge;
 mod settings;
 pub mod store;
+mod url;
 
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::format::Upgrade;
 use regatta_scenario::document::{
-    Figures, FiguresJson, MARGINS, P95_US, Percentiles, Stall, Stretch, interval_ends, lost,
+    Figures, FiguresJson, MARGINS, P95_US, Percentiles, RequestTimes, Stall, Stretch, interval_ends, lost,
 };
 use regatta_scenario::exit;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -34,6 +36,7 @@ use crate::trial::Health;
 pub use compare::{Change, Comparison, LOST_SHARE, Rounds};
 pub use measure::{Measurement, Plan, measure};
 pub use settings::ScenarioFiles;
+pub use url::UrlLoad;
 
 /// The result of a benchmark.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -217,6 +220,12 @@ impl LoadResult {
     /// Each way in which the generator has hindered requests, with its counts in the rounds.
     pub(crate) fn hindrances(&self) -> impl Iterator<Item = (&str, &Spread)> {
         self.figures.iter().filter_map(|(name, counts)| Some((name.strip_prefix(HINDERED)?, counts)))
+    }
+
+    /// The names of its requests.
+    pub(crate) fn named_requests(&self) -> impl Iterator<Item = &str> {
+        let figures = self.figures.keys().filter_map(|name| RequestTimes::split_name(name));
+        figures.filter(|(_, figure)| *figure == "replies").map(|(request, _)| request)
     }
 
     /// Each node whose usage is known, with its cores and its memory in the rounds.

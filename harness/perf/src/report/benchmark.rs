@@ -1,7 +1,9 @@
 //! The report of a benchmark: lost requests first; then latency, throughput and costs apart, each figure with its range.
 
 use regatta_scenario::document::lost::LOST;
-use regatta_scenario::document::{FigureInfo, Figures, P95_US, SATURATION_RATE, Stall, Stretch, time_text};
+use regatta_scenario::document::{
+    FigureInfo, Figures, P95_US, RequestTimes, SATURATION_RATE, Stall, Stretch, WRONG_BODIES, time_text,
+};
 use regatta_scenario::model::NodeFigure;
 use regatta_scenario::{Words, World};
 use regatta_text::plural;
@@ -18,6 +20,12 @@ impl Benchmark {
         let losses = self.losses();
         let mut summary = losses.loss_notes();
         for load in &self.loads {
+            if let Some(wrong) = load.figures.get(WRONG_BODIES).filter(|wrong| wrong.max > 0.0) {
+                summary.push(Note::new(
+                    Status::Warning,
+                    format!("{}: up to {} × a wrong body", load.title(), wrong.max),
+                ));
+            }
             for (kind, counts) in load.hindrances() {
                 summary.push(Note::new(
                     Status::Warning,
@@ -29,7 +37,8 @@ impl Benchmark {
         summary.extend(self.origin.warnings(&self.health.problems()));
         summary
             .extend(self.failures.iter().map(|why| Note::new(Status::Bad, format!("not measured: {why}"))));
-        let sections = [losses, self.latency(), self.throughput(), self.usage(), self.costs()];
+        let sections =
+            [losses, self.latency(), self.throughput(), self.requests(), self.usage(), self.costs()];
         let comparison = self.comparison.as_ref().map(|it| comparison(it, &self.loads));
         let sections = sections.into_iter().filter(|section| !section.rows.is_empty());
         let sections = sections.chain(comparison).chain([self.tests()]);
@@ -121,6 +130,22 @@ impl Benchmark {
             notes.push(Note::new(Status::Neutral, Stall::ADVICE));
         }
         notes
+    }
+
+    fn requests(&self) -> Section {
+        let row = |load: &LoadResult, request: &str| {
+            let cells = RequestTimes::FIGURES.map(|name| {
+                match load.median(&RequestTimes::figure_name(request, name)) {
+                    Some(us) if name.ends_with("_us") => time_text(us),
+                    count => count.map_or("-".to_owned(), |count| format!("{count:.0}")),
+                }
+            });
+            Row::new([load.title(), request.to_owned()].into_iter().chain(cells))
+        };
+        let rows =
+            self.loads.iter().flat_map(|load| load.named_requests().map(move |request| row(load, request)));
+        let columns = ["load", "request", "answered", "lost", "p50", "p90", "p95", "p99", "max"];
+        Section::new("Named requests, as the median of the rounds", &columns, 2, rows)
     }
 
     fn latency(&self) -> Section {

@@ -133,6 +133,14 @@ impl Suite {
         Self::of_target(Target::find(choice)?.map(apart), choice.profile.as_deref().unwrap_or(PROFILE), stop)
     }
 
+    /// The running command `regatta`, whatever project is around it.
+    ///
+    /// # Errors
+    /// The program cannot be copied.
+    pub fn of_this_program(stop: Stop) -> Result<Self, Error> {
+        Self::of_target(None, PROFILE, stop)
+    }
+
     fn of_target(target: Option<Target>, profile: &str, stop: Stop) -> Result<Self, Error> {
         let (program, dependencies) = match &target {
             Some(target) => {

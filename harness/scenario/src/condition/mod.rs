@@ -25,6 +25,7 @@
 // | `coverage`, `vacuity` | which parts have had a value in a run, and which have tested nothing |
 // | `reads` | which variables and fields a condition names |
 // | `intervals` | whether the interval of a search decides the result |
+// | `response` | expressions over an HTTP response |
 // | `explain` | shows the value of each part |
 
 mod budget;
@@ -43,6 +44,7 @@ mod operators;
 mod parse;
 mod pattern;
 mod reads;
+mod response;
 mod shape;
 mod vacuity;
 pub mod value;
@@ -52,7 +54,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use budget::STEPS_MAX;
-use check::Wanted;
 use evaluate::Scope;
 use expression::Expression;
 use thiserror::Error;
@@ -66,10 +67,11 @@ pub use intervals::Undecided;
 pub use no_value::NoValue;
 pub use observation::Observation;
 pub use reads::{OF_CONNECTIONS, OF_MAILBOXES};
+pub use response::ResponseVariable;
 pub use value::Value;
 pub use variables::{field_paths, fields};
 
-pub(crate) use check::Declared;
+pub(crate) use check::{Declared, Wanted};
 pub(crate) use coverage::Coverage;
 pub(crate) use lex::quoted;
 

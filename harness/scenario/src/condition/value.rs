@@ -42,6 +42,13 @@ impl PartialEq for Value {
 }
 
 impl Value {
+    /// The entry with this name, if this is a map that has it.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Self> {
+        let Self::Map(entries) = self else { return None };
+        entries.binary_search_by(|(key, _)| key.as_ref().cmp(name)).ok().map(|at| &entries[at].1)
+    }
+
     /// The order of two numbers or two texts.
     fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {

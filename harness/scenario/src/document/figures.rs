@@ -236,9 +236,12 @@ pub const P95_US: &str = "p95_us";
 /// The name of the most replies a second that a service gives, whatever its response times. Searches over rates and curves
 /// have this figure.
 pub const SATURATION_RATE: &str = "saturation_rate";
+/// The name of the number of responses with an accepted status and a wrong body, warm-up included.
+pub const WRONG_BODIES: &str = "wrong_bodies";
 
 /// Each figure without a field, after the figure that it follows in tables.
-const WITHOUT_FIELD: [(&str, FigureInfo); 2] = [
+const WITHOUT_FIELD: [(&str, FigureInfo); 3] = [
+    ("errors", figure(WRONG_BODIES, "wrong bodies", None, false)),
     ("rate_margin", figure(SATURATION_RATE, "saturation, /s", Some(true), false)),
     ("p90_us", figure(P95_US, "p95, µs", Some(false), false)),
 ];

@@ -16,6 +16,7 @@ mod margin;
 mod outcome;
 mod platform;
 mod processes;
+mod request_times;
 mod response_times;
 mod stall;
 mod timeline;
@@ -27,13 +28,14 @@ use serde::{Deserialize, Serialize};
 
 pub use detection::Detection;
 pub use failures::Failures;
-pub use figures::{FIGURES, FigureInfo, Figures, P95_US, SATURATION_RATE};
+pub use figures::{FIGURES, FigureInfo, Figures, P95_US, SATURATION_RATE, WRONG_BODIES};
 pub use figures_json::FiguresJson;
 pub use hindrances::Hindrances;
 pub use machine::{Machine, RUSTC, revision};
 pub use margin::{MARGINS, interval_ends};
 pub use outcome::{Finding, Outcome};
 pub use processes::{ProcessExit, ProcessWait};
+pub use request_times::RequestTimes;
 pub use response_times::{
     Interval, Percentiles, merge, read_log, read_lost, time_text, write_log, write_lost,
 };

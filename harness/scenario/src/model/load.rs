@@ -5,7 +5,7 @@ use std::time::Duration;
 use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
-use super::requests::Requests;
+use super::requests::{HttpRequests, RequestClient, Requests};
 use super::step::Address;
 
 /// How much a load measures when its file does not say.
@@ -66,6 +66,17 @@ pub struct Load {
 }
 
 impl Load {
+    /// Its requests, if it is an HTTP load.
+    #[must_use]
+    pub fn http(&self) -> Option<&HttpRequests> {
+        if let RequestClient::Http(http) = &self.round.requests()?.client { Some(http) } else { None }
+    }
+
+    /// Whether it has an HTTP request with this name.
+    pub(crate) fn has_request(&self, name: &str) -> bool {
+        self.http().is_some_and(|http| http.requests().any(|request| request.name.as_deref() == Some(name)))
+    }
+
     /// The sizes that its bodies can have, in bytes.
     pub(crate) fn sizes(&self) -> impl Iterator<Item = u64> {
         self.mix.iter().map(|(bytes, _)| *bytes).chain(self.mix.is_empty().then_some(self.payload))

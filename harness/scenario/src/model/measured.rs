@@ -3,9 +3,9 @@
 use regatta_types::words;
 
 use super::load::{Gate, GateRule, INSTRUCTIONS, Load, LoadModel, SYSCALLS};
-use super::requests::RequestClient;
+use super::requests::HttpRequests;
 use super::scenario::{Scenario, World};
-use crate::document::{FigureInfo, P95_US, SATURATION_RATE};
+use crate::document::{FigureInfo, P95_US, RequestTimes, SATURATION_RATE, WRONG_BODIES};
 
 words! {
     /// What a node, or a group of nodes together, uses during a load. A gate names it as in `ask.web.memory_mib`.
@@ -21,7 +21,7 @@ words! {
 impl Load {
     /// The figures that some loads do not measure, in some worlds.
     pub fn figures_that_may_be_absent() -> impl Iterator<Item = &'static str> {
-        let others = ["out_of_order", SATURATION_RATE];
+        let others = ["out_of_order", SATURATION_RATE, WRONG_BODIES];
         [&RESPONSE_TIMES[..], &OF_SCHEDULE, &OF_SEARCH, &OF_PROCESS, &OF_SOCKET]
             .concat()
             .into_iter()
@@ -30,9 +30,18 @@ impl Load {
 
     /// Why it does not measure a figure in any world, if it does not.
     pub(crate) fn why_never_measured(&self, figure: &str) -> Option<&'static str> {
+        if let Some((request, figure)) = RequestTimes::split_name(figure) {
+            let is_known = self.has_request(request) && RequestTimes::FIGURES.contains(&figure);
+            return (!is_known)
+                .then_some("write the `name` of one of its requests, and a figure such as `p99_us`");
+        }
+
         let is_flood = self.model == LoadModel::Flood;
         let searches_rates = matches!(self.model, LoadModel::Search { .. }) && self.model.is_open();
         match figure {
+            WRONG_BODIES if !self.http().is_some_and(HttpRequests::reads_bodies) => {
+                Some("only an HTTP load with `check` or `keep` has this figure")
+            }
             _ if is_flood && RESPONSE_TIMES.contains(&figure) => {
                 Some("a `flood` gets no replies; bound its `rate`, or use a `closed` load")
             }
@@ -73,15 +82,15 @@ impl Scenario {
     /// figure out. The figure of a node is named as in `web.memory_mib`.
     #[must_use]
     pub fn why_not_measured(&self, load: &Load, figure: &str, world: World) -> Option<String> {
-        if let Some((nodes, figure)) = figure.rsplit_once('.') {
+        if let Some((nodes, figure)) =
+            figure.rsplit_once('.').filter(|_| RequestTimes::split_name(figure).is_none())
+        {
             return self.why_not_of_nodes(load, nodes, figure, world).map(str::to_owned);
         }
 
-        let target = match load.round.requests().map(|requests| &requests.client) {
-            Some(RequestClient::Http(http)) => http.to.first(),
-            _ => None,
-        };
-        let only_generates = target.is_some() && !load.senders().any(|node| self.runs_behaviour_on(node));
+        let target = load.http().and_then(|http| http.to.first());
+        let only_generates =
+            load.http().is_some() && !load.senders().any(|node| self.runs_behaviour_on(node));
         if let Some(target) = target.and_then(|name| self.node(name))
             && only_generates
             && world.limits_to_sender(figure)
@@ -94,6 +103,9 @@ impl Scenario {
         }
 
         let why = match figure {
+            _ if only_generates && target.is_none() && OF_PROCESS.contains(&figure) => {
+                "it would describe only the load generator, and not the server at the URL"
+            }
             _ if only_generates && OF_SOCKET.contains(&figure) => {
                 "it counts the runtime's datagrams, and HTTP uses TCP"
             }
@@ -113,7 +125,8 @@ impl Scenario {
     /// The key that a gate should have instead, if all gates on its figure bound only a change for the better.
     #[must_use]
     pub fn missing_bound(&self, gate: &Gate) -> Option<&'static str> {
-        let known = FigureInfo::all().find(|figure| figure.name == gate.figure);
+        let name = RequestTimes::split_name(&gate.figure).map_or(&*gate.figure, |(_, figure)| figure);
+        let known = FigureInfo::all().find(|figure| figure.name == name);
         // The others are costs.
         let higher_is_better = known.map_or(Some(false), |figure| figure.higher_is_better)?;
         let bounds_worse = |other: &Gate| match other.rule {

@@ -18,7 +18,9 @@ mod nemesis;
 mod program;
 mod requests;
 mod scenario;
+mod sequence;
 mod step;
+mod url;
 
 pub use cell::Cell;
 pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Tcp, Trust};
@@ -41,12 +43,14 @@ pub use program::{
 };
 #[doc(inline)]
 pub use regatta_types::{DiskFault, FileSystem, WriteMoment};
-pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests};
+pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Users};
 pub use scenario::{
     Capability, Constants, DISK_LATENCY_DEFAULT, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario,
     TIMEOUT_DEFAULT, TaskOrder, TcpChunks, Tolerance, World,
 };
+pub use sequence::{HttpRequest, RequestCount, RequestPiece, Sequence, ValueSource};
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,
     PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT, ScopedName, SendWay, Spawn, SpawnResult, Step,
 };
+pub use url::{Url, UrlError};

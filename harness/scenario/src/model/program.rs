@@ -185,6 +185,15 @@ impl RunCommand {
             .flat_map(CommandLine::templates)
             .any(|text| text.0.contains(&Piece::History))
     }
+
+    /// The load and the name of each request whose count it reads.
+    pub fn counted_requests(&self) -> impl Iterator<Item = (&str, &str)> {
+        let texts = self.probe.command().into_iter().flat_map(CommandLine::templates);
+        texts.flat_map(|text| &text.0).filter_map(|piece| match piece {
+            Piece::Requests { load, name, .. } => Some((&**load, &**name)),
+            _ => None,
+        })
+    }
 }
 
 /// A text with placeholders.
@@ -217,6 +226,15 @@ pub enum Piece {
     Variable(String),
     /// A text for each of some nodes.
     List(Arc<NodeList>),
+    /// A number of HTTP requests. Only an expectation has it.
+    Requests {
+        /// The id of their load.
+        load: String,
+        /// Their name.
+        name: String,
+        /// Which of them count.
+        count: super::RequestCount,
+    },
 }
 
 /// An entry of `lists`.

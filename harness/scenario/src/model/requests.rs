@@ -1,8 +1,13 @@
-//! Loads whose requests go through a client: a function of the suite, or plain HTTP.
+//! Loads whose requests go through a client: a function of the suite, or HTTP.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
+
+use super::sequence::{HttpRequest, Sequence, ValueSource};
+use super::url::Url;
 
 /// What stands for the drawn key in a path, a header or a body.
 pub const KEY_PLACEHOLDER: &str = "{key}";
@@ -24,6 +29,10 @@ pub struct Requests {
 /// What makes a request.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a load has one client, and a box would change a released variant"
+)]
 pub enum RequestClient {
     /// A function that the suite has registered.
     Function {
@@ -56,8 +65,46 @@ pub struct HttpRequests {
     pub statuses: Vec<u16>,
     /// The most connections, if the file says so.
     pub connections: Option<u64>,
-    /// The environment variables for which the texts have a placeholder, such as `TOKEN` for `{{env.TOKEN}}`.
-    pub variables: Vec<String>,
+    /// The server outside the run that gets the requests. `to` is then empty.
+    pub url: Option<Url>,
+    /// The PEM file with the only authorities to trust. Like the other files, it is relative to the project.
+    pub ca: Option<PathBuf>,
+    /// For whom the requests are sent.
+    pub users: Users,
+    /// The file whose rows the operations take in turn.
+    pub data: Option<PathBuf>,
+    /// What is sent once for each user.
+    pub login: Vec<HttpRequest>,
+    /// Each operation draws one of these. If the file has no `sequence`, the only sequence has the request above.
+    pub sequences: Vec<Sequence>,
+}
+
+impl HttpRequests {
+    /// The requests of the login and of all sequences.
+    pub fn requests(&self) -> impl Iterator<Item = &HttpRequest> {
+        self.login.iter().chain(self.sequences.iter().flat_map(|sequence| &sequence.requests))
+    }
+
+    /// The names that placeholders look up in a source, such as `TOKEN` for `{{env.TOKEN}}`.
+    #[must_use]
+    pub fn names_in(&self, source: ValueSource) -> BTreeSet<&str> {
+        self.requests().flat_map(HttpRequest::pieces).filter_map(|piece| piece.name_in(source)).collect()
+    }
+
+    /// Whether a request has `check` or `keep`, so that a body can be wrong.
+    #[must_use]
+    pub fn reads_bodies(&self) -> bool {
+        self.requests().flat_map(HttpRequest::expressions).next().is_some()
+    }
+}
+
+/// The users of an HTTP load.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Users {
+    /// So many, who have only a number.
+    Count(u64),
+    /// One for each row of this file.
+    File(PathBuf),
 }
 
 /// The keys from 0 up to `count`, from which each request draws one.

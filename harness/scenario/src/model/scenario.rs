@@ -187,6 +187,12 @@ impl Scenario {
         if is_real { World::Namespace } else { World::Sim }
     }
 
+    /// Whether a load sends to a server outside the run. Such a scenario runs only if a command names its file.
+    #[must_use]
+    pub fn has_url(&self) -> bool {
+        self.loads.iter().filter_map(Load::http).any(|http| http.url.is_some())
+    }
+
     /// The programs among its processes.
     pub fn programs(&self) -> impl Iterator<Item = (&Process, &Program)> {
         self.processes.iter().filter_map(|process| Some((process, process.program.as_deref()?)))

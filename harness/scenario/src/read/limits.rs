@@ -51,6 +51,10 @@ pub(super) const WEIGHT_MAX: u64 = 1_000_000;
 pub(super) const KEYS_MAX: u64 = 10_000_000;
 /// The most connections of an HTTP load. One address has no more ports.
 pub(super) const CONNECTIONS_MAX: u64 = 60_000;
+/// The users of an HTTP load, each of whom logs in before the load begins.
+pub(super) const USERS_MAX: u64 = 100_000;
+/// The requests of one sequence. A load waits for its last sequences, and each request may take its whole timeout.
+pub(super) const SEQUENCE_REQUESTS_MAX: usize = 32;
 
 /// The longest that a process computes for one message, in seconds. A run cannot be given up meanwhile.
 pub(super) const WORK_SECONDS_MAX: u64 = 60;

@@ -10,6 +10,7 @@ use super::declared::around;
 use super::fields::Fields;
 use super::limits::{IN_FLIGHT_MAX, SENDERS_MAX, SLICES_MAX, WEIGHT_MAX, WORK_SECONDS_MAX};
 use super::requests;
+use crate::document::RequestTimes;
 use crate::model::{
     AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, NodeFigure, PAYLOAD_BYTES_DEFAULT,
     Round,
@@ -36,7 +37,7 @@ const ROUNDS: &[Choice<Round>] = &[
         Round::Register(f.node("on").required())
     }),
     Choice::keys("request", "Runs a function that the suite has registered.", requests::by_function),
-    Choice::keys("http", "Sends HTTP requests to nodes.", requests::by_http),
+    Choice::keys("http", "Sends HTTP requests to nodes, or to a URL.", requests::by_http),
 ];
 
 /// How a load makes its traffic. To add a model, add it here and to [`LoadModel`].
@@ -210,6 +211,8 @@ pub(super) fn gate(f: &Fields<'_>) -> Gate {
         }
         let nodes = &given.context.names.nodes;
         match figure.rsplit_once('.') {
+            // It is checked once the load has been read.
+            _ if RequestTimes::split_name(figure).is_some() => {}
             Some((node, _)) if !nodes.contains_key(node) => {
                 return given.unknown("node", node, nodes.keys().map(String::as_str), None);
             }

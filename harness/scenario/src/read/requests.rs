@@ -5,11 +5,13 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::fields::Fields;
-use super::limits::{CONNECTIONS_MAX, KEYS_MAX};
+use super::limits::{CONNECTIONS_MAX, KEYS_MAX, USERS_MAX};
+use super::request_text::{Written, check_placeholders, single_braces};
 use super::schema;
-use super::template::placeholders;
-use crate::model::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Round};
-use crate::tree::Value;
+use super::sequence::{self, Available};
+use crate::model::{
+    HttpRequest, HttpRequests, Keys, RequestClient, RequestPiece, Requests, Round, Sequence, Url, Users,
+};
 
 /// As long as a load waits for the reply to a message.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -27,12 +29,12 @@ pub(super) fn by_function(f: &Fields<'_>, key: &'static str) -> Round {
     requests(f, RequestClient::Function { name, args })
 }
 
-/// Reads a load of plain HTTP.
+/// Reads an HTTP load.
 pub(super) fn by_http(f: &Fields<'_>, key: &'static str) -> Round {
     let given = f.table(key, http).optional();
     let given = given.unwrap_or_else(|| super::fields::describe(http).0);
 
-    let has_key = texts(&given).any(|(_, text)| text.contains(KEY_PLACEHOLDER));
+    let has_key = given.requests().flat_map(HttpRequest::pieces).any(|piece| *piece == RequestPiece::Key);
     if f.is_right() && !has_key {
         f.ignores("keys", "neither the path, the body nor a header has `{key}`");
     }
@@ -60,119 +62,118 @@ fn keys(f: &Fields<'_>) -> Keys {
 }
 
 fn http(f: &Fields<'_>) -> HttpRequests {
-    let http = HttpRequests {
-        to: f.nodes("to").not_empty().required(),
-        port: f.integer("port", 1..=u16::MAX.into()).required() as u16,
-        method: f.text("method", "POST").map(method).or("GET".to_owned()),
-        path: f.text("path", "/carts/{key}").map(single_braces).required(),
-        headers: headers(f),
-        body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
-        statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
-        connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
-        variables: Vec::new(),
+    let to = f.nodes("to").not_empty();
+    let port = f.integer("port", 1..=u16::MAX.into());
+    let (to, port) = if f.has("url") || f.describing {
+        (to.or_default(), port.or_default())
+    } else {
+        (to.required(), port.required())
     };
-    if !f.is_right() || !f.has("path") {
-        return http;
+    if f.describing {
+        let either = json!({ "oneOf": [{ "required": ["to", "port"] }, { "required": ["url"] }] });
+        f.description.borrow_mut().rules.push(either);
+    } else if !["url", "sequence", "path"].iter().any(|key| f.has(key)) {
+        f.text("path", "/carts/{key}").required();
     }
+    let url = url(f);
+    let written = Written::read(f);
 
-    if !is_token(&http.method) {
-        f.report("method", "`method` must be one word", "for example \"POST\"");
-    }
-    if !http.path.starts_with('/') {
-        f.report("path", "`path` must begin with `/`", "name the nodes in `to`, and the port in `port`");
-    }
-    if http.path.contains('#') {
-        f.warn("path", "`#` and what follows it are not sent", "write `%23` to send a `#`");
-    }
+    let base_path = match &url {
+        Some(url) if has_paths(f) => url.path.trim_end_matches('/'),
+        Some(url) => &url.path,
+        None => "",
+    };
+    let users = users(f);
+    let has_file_of_users = matches!(users, Users::File(_));
+    let available =
+        Available { base_path, has_file_of_users, headers: &written.headers, ..Available::default() };
+    let login = f.each("login", sequence::EXAMPLE, |f| available.named_request(f)).or_default();
+    let sequences = sequences(f, &written, &Available { has_row: f.has("data"), ..available });
 
-    let help =
-        format!("the placeholders are `{KEY_PLACEHOLDER}`, `{NUMBER_PLACEHOLDER}` and `{{{{env.NAME}}}}`");
-    let mut variables = Vec::new();
-    for (key, text) in texts(&http) {
-        let mut unknown = None;
-        for (_, name) in placeholders(text) {
-            match name.strip_prefix("env.") {
-                Some(variable) => variables.push(variable.to_owned()),
-                None => unknown = Some(name),
-            }
-        }
-
-        if let Some(name) = unknown {
-            f.flaw(key, format!("a request has no placeholder `{{{{{name}}}}}`"), &help);
-        } else if let Some(word) = unknown_placeholder(text) {
-            // Single braces also occur in real requests, as in GraphQL.
-            f.warn(key, format!("`{word}` is sent as it stands"), &help);
-        }
+    let Written { method, path, headers, body, statuses } = written;
+    HttpRequests {
+        to,
+        port: port as u16,
+        method,
+        path,
+        headers,
+        body,
+        statuses,
+        connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
+        url,
+        ca: f.text("ca", "certs/ca.pem").map(Into::into).optional(),
+        users,
+        data: f.text("data", "data/items.csv").map(Into::into).optional(),
+        login,
+        sequences,
     }
-    variables.sort_unstable();
-    variables.dedup();
-    HttpRequests { variables, ..http }
 }
 
-/// Reads `{{ name }}`, the notation of many other tools, as `{{name}}`, and `{{key}}` as `{key}`.
-fn single_braces(mut text: String) -> String {
-    let tight = text.replace("{{ ", "{{").replace(" }}", "}}");
-    for (_, name) in placeholders(&tight) {
-        text = text.replace(&["{{ ", name, " }}"].concat(), &["{{", name, "}}"].concat());
-    }
-    for placeholder in [KEY_PLACEHOLDER, NUMBER_PLACEHOLDER] {
-        text = text.replace(&["{", placeholder, "}"].concat(), placeholder);
-    }
-    text
-}
-
-/// Servers tell `post` from `POST`, and know only the latter. A method of the service's own keeps its spelling.
-fn method(given: String) -> String {
-    let capitals = given.to_ascii_uppercase();
-    if METHODS.contains(&capitals.as_str()) { capitals } else { given }
-}
-
-/// The texts that may have placeholders, each with its key in the file.
-fn texts(http: &HttpRequests) -> impl Iterator<Item = (&'static str, &String)> {
-    let values = http.headers.iter().map(|(_, value)| ("headers", value));
-    [("path", &http.path), ("body", &http.body)].into_iter().chain(values)
-}
-
-fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
-    let schema = &|| json!({ "type": "object", "additionalProperties": { "type": "string" } });
-    let headers = f.value("headers", "{ Idempotency-Key = \"{number}\" }", schema, |given| {
-        let table = given.node.as_table().or_else(|| given.wrong_type("a table of texts"))?;
-        let mut headers = Vec::new();
-        for entry in &table.entries {
-            let name = &entry.key;
-            let value = entry.node.as_text().filter(|value| !value.contains(char::is_control));
-            let is_framing = FRAMING.iter().any(|framing| framing.eq_ignore_ascii_case(name));
-            match value {
-                _ if !is_token(name) => given.report(format!("`{name}` is not the name of a header"), None),
-                _ if is_framing => given.report(format!("the client sets `{name}` itself"), "remove it"),
-                Some(value) => headers.push((name.clone(), single_braces(value.to_owned()))),
-                // It has been reported.
-                None if matches!(entry.node.value, Value::Bad) => {}
-                None => given.report(format!("the header `{name}` must be a text of one line"), None),
-            }
-        }
-        Some(headers)
+fn url(f: &Fields<'_>) -> Option<Url> {
+    let url = f.value("url", "https://localhost:8443", &schema::text, |given| {
+        let url = single_braces(given.text()?.text.clone()).parse::<Url>();
+        url.map_err(|error| given.report(error.to_string(), None)).ok()
     });
-    headers.or_default()
+    let url = url.optional();
+    if f.has("ca") && f.is_right() && !url.as_ref().is_some_and(|url| url.is_https) {
+        f.report("ca", "`ca` needs a `url` that begins with `https://`", None);
+    }
+    let url = url?;
+
+    f.needs("key", "url");
+    check_placeholders(f, "url", &url.path);
+    if f.has("to") || f.has("port") {
+        f.report("url", "a load has either `url`, or `to` and `port`", None);
+    } else if has_paths(f) && url.path.contains(['?', '#', '{']) {
+        f.report(
+            "url",
+            "this URL stands before each path, so it has no query or placeholder",
+            "move that to `path`",
+        );
+    } else if f.has("login") && !f.has("path") && !f.has("sequence") {
+        f.report("login", "no request follows this login", "add `path` or a `sequence`");
+    }
+    Some(url)
 }
 
-/// Those of RFC 9110, section 9, and of RFC 5789.
-const METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"];
-/// The headers that say where a body ends.
-const FRAMING: [&str; 2] = ["Content-Length", "Transfer-Encoding"];
-
-/// As RFC 9110 defines it, in section 5.6.2.
-fn is_token(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it))
+/// Whether a URL is only the beginning of the requests' URLs.
+fn has_paths(f: &Fields<'_>) -> bool {
+    ["path", "login", "sequence"].iter().any(|key| f.has(key))
 }
 
-/// The first word in braces that is no placeholder. JSON has none, because it quotes its names.
-fn unknown_placeholder(text: &str) -> Option<&str> {
-    text.match_indices('{').find_map(|(start, _)| {
-        let letters = text[start + 1..].find(|it: char| !it.is_ascii_alphabetic() && it != '_')?;
-        let word = text.get(start..start + letters + 2).filter(|word| letters > 0 && word.ends_with('}'))?;
-        (![KEY_PLACEHOLDER, NUMBER_PLACEHOLDER].contains(&word)).then_some(word)
-    })
+/// The tables of `sequence`, or else the one request that `http` itself describes.
+fn sequences(f: &Fields<'_>, written: &Written, available: &Available<'_>) -> Vec<Sequence> {
+    let example = "[{ request = [{ name = \"cart\", path = \"/cart\" }] }]";
+    let Some(sequences) = f.each("sequence", example, |f| available.sequence(f)).not_empty().optional()
+    else {
+        available.check_text(f, "url", available.base_path);
+        return vec![Sequence { weight: 1, requests: vec![available.request(f, written)] }];
+    };
+
+    f.allow(["name", "check"]);
+    for key in ["name", "method", "path", "body", "status", "check"].into_iter().filter(|key| f.has(key)) {
+        f.report(
+            key,
+            format!("beside `sequence`, `{key}` belongs to no request"),
+            "move it into a `request`",
+        );
+    }
+
+    // A header of all requests may use what any of them keeps.
+    let kept = sequences.iter().flat_map(|it| &it.requests).flat_map(|request| &request.keep);
+    available.kept.borrow_mut().extend(kept.map(|(name, _)| name.clone()));
+    written.headers.iter().for_each(|(_, value)| available.check_text(f, "headers", value));
+    sequences
+}
+
+fn users(f: &Fields<'_>) -> Users {
+    let range = 1..=USERS_MAX;
+    let schema = &|| json!({ "anyOf": [schema::integer(&range), schema::text()] });
+    let users = f.value("users", "10", schema, |given| match given.node.as_text() {
+        Some(file) => Some(Users::File(file.into())),
+        None => given.integer(&range).map(Users::Count),
+    });
+    users.or(Users::Count(1))
 }
 
 #[cfg(test)]
@@ -246,7 +247,7 @@ mod tests {
     fn a_placeholder_may_have_double_braces() {
         let http =
             read(r#"path = '/{{key}}', headers.Id = '{{ number }}', body = '{"a":{"b":{key}},"c":{{key}}}'"#);
-        let read: Vec<_> = texts(&http).map(|(_, text)| text.as_str()).collect();
+        let read = [&http.path, &http.body, &http.headers[0].1];
         assert_eq!(read, ["/{key}", r#"{"a":{"b":{key}},"c":{key}}"#, "{number}"]);
     }
 
@@ -254,13 +255,44 @@ mod tests {
     fn a_variable_is_noted_once_and_any_other_placeholder_is_refused() {
         let http = read("path = '/{{env.A}}', headers.B = '{{ env.B }} {{env.A}}'");
         assert_eq!(
-            (http.variables.join(" "), &*http.headers[0].1),
+            (
+                Vec::from_iter(http.names_in(crate::model::ValueSource::Environment)).join(" "),
+                &*http.headers[0].1
+            ),
             ("A B".to_owned(), "{{env.B}} {{env.A}}")
         );
 
         let refused =
             load_str("f.toml", &file("path = '/{{ip}}'"), &Vocabulary::default()).expect_err("refused");
         assert!(refused.to_string().contains("a request has no placeholder `{{ip}}`"), "{refused}");
+    }
+
+    #[test]
+    fn a_request_that_could_not_be_sent_or_checked_is_a_mistake_in_the_file() {
+        let keeps = "{ name = 'a', path = '/', keep.id = 'body.id' }";
+        let uses = "{ name = 'b', path = '/{{kept.id}}' }";
+        read(&format!("sequence.request = [{keeps}, {uses}]"));
+
+        for (keys, message) in [
+            (&*format!("sequence.request = [{uses}, {keeps}]"), "no earlier request keeps `id`"),
+            (&format!("sequence = [{{ request = {keeps} }}, {{ request = {uses} }}]"), "keeps `id`"),
+            (&format!("sequence.request = {keeps}, headers.A = '{{{{kept.di}}}}'"), "keeps `di`"),
+            (&format!("sequence.request = {keeps}, check = 'true'"), "belongs to no request"),
+            ("path = '/', check = 'body.id == kept.id'", "no earlier request keeps `id`"),
+            ("path = '/', check = 'nodes.size() > 0'", "unknown variable `nodes`"),
+            ("path = '/', check = 'status'", "must be true or false"),
+            ("path = '/', check = 'has(headers.ETag)'", "lower case"),
+            ("path = '/{{row.id}}'", "has no row"),
+            ("path = '/{{row.First Name}}', data = 'a.csv'", "malformed"),
+            ("path = '/', name = 'a.b'", "cannot be a name"),
+            ("path = '/', ca = 'ca.pem'", "needs a `url`"),
+            ("url = 'http://localhost'", "either `url`"),
+            ("path = '/{{user.name}}'", "the users have no `name`"),
+            ("users = 2", "needs `path`"),
+        ] {
+            let refused = load_str("f.toml", &file(keys), &Vocabulary::default()).expect_err(keys);
+            assert!(refused.to_string().contains(message), "{keys}: {refused}");
+        }
     }
 
     #[test]

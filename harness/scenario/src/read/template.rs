@@ -8,12 +8,13 @@ use serde_json::Value as Json;
 
 use super::fields::Given;
 use crate::diagnostic::{Problem, suggestion};
-use crate::model::{NodeFact, NodeList, Piece, Template};
+use crate::model::{NodeFact, NodeList, Piece, RequestCount, Template};
 use crate::tree::Value;
 
 /// The placeholders that are about no node.
 const OF_THE_RUN: [(&str, Piece); 2] = [("project", Piece::Project), ("seed", Piece::Seed)];
 const HISTORY: &str = "history";
+const LOADS: &str = "loads.";
 
 /// The placeholders that one table adds.
 #[derive(Default)]
@@ -54,6 +55,10 @@ impl Scope<'_> {
             let history = (self.has_history && name == HISTORY).then_some(Piece::History);
             return built_in(name).or_else(list).or(history);
         };
+        if let Some((load, request)) = owner.strip_prefix(LOADS).and_then(|rest| rest.rsplit_once('.')) {
+            let count = RequestCount::from_name(part).filter(|_| self.has_history)?;
+            return Some(Piece::Requests { load: load.to_owned(), name: request.to_owned(), count });
+        }
         match owner {
             "env" => Some(Piece::Variable(part.to_owned())),
             "args" => match self.args?.get(part)? {
@@ -70,6 +75,9 @@ impl Scope<'_> {
     fn help(&self, name: &str, given: Given<'_>) -> String {
         if name == HISTORY {
             return "only the `run` of an [[expect]] can read the history".to_owned();
+        }
+        if name.starts_with(LOADS) {
+            return "the `run` of an [[expect]] can read `loads.ID.REQUEST.accepted` and `loads.ID.REQUEST.sent`".to_owned();
         }
         let facts = NodeFact::ALL.iter().map(|fact| fact.name());
         let Some((owner, part)) = name.rsplit_once('.') else {

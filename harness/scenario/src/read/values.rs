@@ -237,7 +237,7 @@ impl Given<'_> {
         units::percentage(digits).map(|share| sign * share).map_err(wrong).ok()
     }
 
-    fn integer(self, range: &RangeInclusive<u64>) -> Option<u64> {
+    pub(super) fn integer(self, range: &RangeInclusive<u64>) -> Option<u64> {
         let Value::Integer(integer) = self.node.value else {
             // The usual example, unless the key does not take it.
             let example = 10.max(*range.start()).min(*range.end()).to_string();

@@ -48,6 +48,7 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
 
     check_absent_figures(f, scenario);
+    check_counted_requests(f, scenario);
     check_printed_histories(f, scenario);
 
     // A user's own behaviour may record operations too.
@@ -62,6 +63,23 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
             let message =
                 "this expectation cannot fail: `linearizable` judges what `client`s do, and there is none";
             f.nth("expect", index).flaw("history", message, "add a process with `behaviour = \"client\"`");
+        }
+    }
+}
+
+/// Reports a command that counts requests which no load sends.
+fn check_counted_requests(f: &Fields<'_>, scenario: &Scenario) {
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        let Rule::Command { run, .. } = &expectation.rule else { continue };
+        for (id, name) in run.counted_requests() {
+            if !scenario.loads.iter().any(|load| load.id == id && load.has_request(name)) {
+                let message = format!("there is no load `{id}` with a request `{name}`");
+                f.nth("expect", index).report(
+                    "run",
+                    message,
+                    "use the `id` of a load and the `name` of its request",
+                );
+            }
         }
     }
 }

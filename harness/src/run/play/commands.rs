@@ -77,6 +77,14 @@ impl ScenarioRunner {
         if run.reads_history() {
             self.write_history().map_err(not_run)?;
         }
+        if run.counted_requests().next().is_some() {
+            let totals = self.session.results.lock().request_totals.clone();
+            let written =
+                CommandFiles::open(&self.session.shared).and_then(|files| files.write_totals(&totals));
+            written.map_err(|error| {
+                command::unjudged(&format!("the counts of requests cannot be written: {error}"))
+            })?;
+        }
 
         let of = CommandOf::Expectation(index);
         for node in self.session.targets(&run.on).map_err(not_run)? {

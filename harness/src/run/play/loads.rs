@@ -7,15 +7,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::join_all;
 use regatta_node::history::EventKind;
 use regatta_node::load::merge_nodes;
-use regatta_node::world::{NodeCommand, conditions};
+use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, conditions};
 use regatta_scenario::condition::Condition;
-use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome};
+use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome, RequestTimes, WRONG_BODIES};
 use regatta_scenario::model::{Load, Point, Tolerance};
 use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
 use tokio::sync::MutexGuard;
 
 use super::runner::ScenarioRunner;
+use super::totals;
 use super::turns::take_turn;
 use super::usage::Meter;
 use crate::run::session::{StepError, finding};
@@ -59,7 +60,10 @@ impl ScenarioRunner {
                 }
                 session.results.lock().loads.insert(load.id.clone(), figures);
             }
-            Err(error) if session.scenario.tolerates(Tolerance::FailedSteps) => {
+            Err(error)
+                if error.outcome != Outcome::Invalid
+                    && session.scenario.tolerates(Tolerance::FailedSteps) =>
+            {
                 session.note(format!("load `{}` has no figures: {}", name_text(&load.id), error.message));
             }
             Err(error) => {
@@ -84,12 +88,30 @@ impl ScenarioRunner {
             senders.push((node, NodeCommand::Load { load: index, to, label }));
         }
 
+        let measured = self.measure_slices(load, &senders).await;
+        // A load without figures may still have had effects, and wrong bodies.
+        let nodes: Vec<NodeHandle> = senders.into_iter().map(|(node, _)| node).collect();
+        let wrong_bodies = totals::collect(&self.session, load, &nodes).await;
+
+        let mut figures = measured?;
+        RequestTimes::read(&figures.log).add_to(&mut figures);
+        if let Some(count) = wrong_bodies {
+            figures.set(WRONG_BODIES, count as f64);
+        }
+        Ok(figures)
+    }
+
+    async fn measure_slices(
+        &self,
+        load: &Load,
+        senders: &[(NodeHandle, NodeCommand)],
+    ) -> Result<Figures, StepError> {
         let (mut figures, mut meter) = (None, Meter::default());
         for _ in 0..load.slices.max(1) {
             let _turn = self.take_turn().await?;
             let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));
             let measured = meter.during(&self.session.cluster, async { join_all(asked).await }).await;
-            figures = measured.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
+            figures = measured.into_iter().collect::<Result<Option<Vec<_>>, _>>().map_err(failed)?;
         }
         // What follows up to the next load, or to the end, is a turn too.
         drop(self.take_turn().await?);
@@ -108,6 +130,12 @@ impl ScenarioRunner {
         let taken = tokio::task::spawn_blocking(take).await;
         if taken.unwrap_or(false) { Ok(Some(turn)) } else { Err("there are no more turns".into()) }
     }
+}
+
+/// A node refuses a load that lacks a file or a variable. No fault excuses that, or `explore` would pass without any request.
+fn failed(error: NodeError) -> StepError {
+    let outcome = if error.cause == Cause::Refused { Outcome::Invalid } else { Outcome::Fail };
+    StepError { outcome, ..error.into() }
 }
 
 /// Marks the figures that the load has not measured, so that none of them passes for a 0 or for a figure of the service.

@@ -11,6 +11,7 @@ mod shutdown;
 mod standstill;
 mod steps;
 mod stops;
+mod totals;
 mod traffic;
 mod turns;
 mod upgrade;

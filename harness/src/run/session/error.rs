@@ -8,7 +8,7 @@ pub(crate) struct StepError {
     pub(crate) message: String,
     /// The values behind it: several lines.
     pub(crate) values: Option<String>,
-    /// `Fail`, or `Internal` if the harness could not do its part.
+    /// `Fail`; `Internal` if the harness could not do its part; `Invalid` if a load lacks an input.
     pub(crate) outcome: Outcome,
 }
 

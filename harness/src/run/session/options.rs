@@ -29,6 +29,8 @@ pub struct RunOptions {
     pub accept: bool,
     /// Whether to explain a run that passes too.
     pub explain: bool,
+    /// Whether a load may send to a `url`, outside the run. Otherwise such a scenario is unsupported.
+    pub allow_urls: bool,
     /// The behaviours and checkers that the scenario can name.
     pub behaviours: Behaviours,
     /// The command that runs scenarios with these behaviours, for messages that say how to run one again.

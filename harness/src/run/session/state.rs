@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use regatta::Incarnation;
 use regatta_node::behaviour::SharedState;
 use regatta_node::history::{Event, EventKind};
+use regatta_node::load::RequestTotals;
 use regatta_node::observe::Points;
 use regatta_node::world::{NodeError, RunContext};
 use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
@@ -59,6 +60,8 @@ pub(crate) struct Results {
     pub(crate) step_starts: Vec<Duration>,
     /// The figures of loads that have ended, by id.
     pub(crate) loads: BTreeMap<String, Figures>,
+    /// The counts of all their named requests, by the id of the load.
+    pub(crate) request_totals: BTreeMap<String, RequestTotals>,
     pub(crate) findings: Vec<Finding>,
     /// How the commands that are expectations have ended, by id.
     pub(crate) commands: BTreeMap<String, Result<(), Finding>>,

@@ -12,5 +12,7 @@ mod repeat;
 mod requests;
 mod runs;
 mod searches;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod sequences;
 mod standstill;
 mod upgrade;

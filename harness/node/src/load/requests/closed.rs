@@ -9,6 +9,7 @@ use regatta_scenario::model::{Amount, Load};
 use tokio::task::JoinSet;
 
 use super::requester::Requester;
+use super::stopwatch::Stopwatch;
 use crate::behaviour::work;
 use crate::load::cost::Reading;
 use crate::load::meter::Meter;
@@ -99,9 +100,10 @@ impl Shared {
                 tokio::task::yield_now().await;
             }
             let Some(begun) = self.begin() else { return };
-            let result = self.requester.request().await;
+            let mut watch = Stopwatch::since(&self.time, begun);
+            let result = self.requester.request(&mut watch).await;
             let ended = self.time.now();
-            uncounted(|| self.record(begun, ended, &result));
+            uncounted(|| self.record(begun, ended, &result, &watch));
 
             let left = FAILURE_TIME_MIN.saturating_sub(Duration::from_nanos(ended - begun));
             if result.is_err() && !left.is_zero() {
@@ -132,7 +134,7 @@ impl Shared {
         None
     }
 
-    fn record(&self, begun: u64, ended: u64, result: &Result<(), String>) {
+    fn record(&self, begun: u64, ended: u64, result: &Result<(), String>, watch: &Stopwatch<'_>) {
         let State { trial, until, before_warm, closed_at } = &mut *self.state.lock();
         if result.is_ok() {
             trial.handled += 1;
@@ -152,6 +154,7 @@ impl Shared {
 
         let measured = |at: u64| Duration::from_nanos(at.saturating_sub(self.warm));
         trial.elapsed = trial.elapsed.max(measured(ended));
+        watch.add_to(&mut trial.named);
         match result {
             Ok(()) => {
                 let is_in_window = match until {

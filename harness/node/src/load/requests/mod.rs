@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `requester` | numbers each request, draws its key, and makes it within its time |
 //! | `keys` | uniform and skewed keys |
-//! | `http` | the client for plain HTTP |
+//! | `http` | the client for HTTP |
+//! | `stopwatch` | the times of the named requests within one operation |
 //! | `closed`, `open` | when requests begin, and which of them are measured |
 //!
 //! A request that fails counts as lost, however quickly it has failed.
@@ -17,6 +18,8 @@ mod http;
 mod keys;
 pub(super) mod open;
 mod requester;
+mod stopwatch;
 
-pub(super) use http::connections;
-pub(crate) use requester::{RequestNumbers, Requester};
+pub use http::{RequestTotal, RequestTotals, WrongBody};
+pub(super) use http::{RowsError, connections};
+pub(crate) use requester::{LoadStates, Requester};

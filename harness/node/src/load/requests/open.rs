@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::requester::Requester;
+use super::stopwatch::Stopwatch;
 use crate::load::error::LoadError;
 use crate::load::intervals::histogram;
 use crate::load::open::{Answers, Schedule, Sent};
@@ -78,14 +79,18 @@ impl Shared {
         let (due, begun) = (schedule.due[index], schedule.time.now());
         schedule.sent_at[index].store(begun, Relaxed);
         delays.lock().saturating_record(begun.saturating_sub(due).max(1));
-        let result = requester.request().await;
-        uncounted(|| self.record(index, result));
+        let mut watch = Stopwatch::since(&schedule.time, due);
+        let result = requester.request(&mut watch).await;
+        uncounted(|| self.record(index, result, &watch));
     }
 
-    fn record(&self, index: usize, result: Result<(), String>) {
+    fn record(&self, index: usize, result: Result<(), String>, watch: &Stopwatch<'_>) {
         let Self { schedule, answers, .. } = self;
         let now = schedule.time.now();
 
+        if schedule.is_measured(index) {
+            watch.add_to(&mut answers.lock().trial.named);
+        }
         match result {
             Ok(()) => answers.lock().record(schedule, index, now),
             Err(kind) if schedule.is_measured(index) => answers.lock().trial.failures.add(&kind, 1),

@@ -1,6 +1,7 @@
 //! Makes one request after the other, whatever its client is.
 
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -8,20 +9,22 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use litemap::LiteMap;
 use parking_lot::Mutex;
-use regatta_os::allocation::uncounted;
+use regatta_os::allocation::{uncounted, uncounted_future};
 use regatta_scenario::document::Hindrances;
-use regatta_scenario::model::{Load, RequestClient, Requests};
+use regatta_scenario::model::{HttpRequests, Load, RequestClient, Requests};
 
-use super::http;
+use super::http::{self, Plan, RequestTotals};
 use super::keys::KeyDraw;
+use super::stopwatch::Stopwatch;
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
 use crate::http::{ON_HINDRANCE, OnHindrance};
 use crate::load::error::LoadError;
-use crate::load::source::place;
+use crate::load::pacing::Time;
+use crate::load::source::{Source, place};
 
 /// The client of one load on one node.
 pub(crate) struct Requester {
-    make: MakeRequest,
+    client: Client,
     keys: KeyDraw,
     timeout: Duration,
     next_number: Arc<AtomicU64>,
@@ -31,27 +34,59 @@ pub(crate) struct Requester {
     on_hindrance: OnHindrance,
 }
 
-/// The next number of each load that a node sends, by its id. Numbers go on from slice to slice.
-#[derive(Debug, Default)]
-pub(crate) struct RequestNumbers(Mutex<LiteMap<String, Arc<AtomicU64>>>);
+enum Client {
+    Function(MakeRequest),
+    Http(http::Client),
+}
+
+/// What a node keeps from slice to slice, by the id of the load.
+#[derive(Default)]
+pub(crate) struct LoadStates {
+    next_numbers: Mutex<LiteMap<String, Arc<AtomicU64>>>,
+    plans: Mutex<LiteMap<String, Arc<Plan>>>,
+}
+
+impl LoadStates {
+    /// Empty unless the node has begun this load, and it is an HTTP load.
+    pub(crate) fn totals(&self, id: &str) -> RequestTotals {
+        self.plans.lock().get(id).map(|plan| plan.totals()).unwrap_or_default()
+    }
+
+    fn plan(&self, id: &str, given: &HttpRequests) -> Result<Arc<Plan>, LoadError> {
+        if let Some(plan) = self.plans.lock().get(id) {
+            return Ok(plan.clone());
+        }
+        let plan = Arc::new(Plan::new(id, given)?);
+        self.plans.lock().insert(id.to_owned(), plan.clone());
+        Ok(plan)
+    }
+}
 
 impl Requester {
-    /// Sets up the client. `setup` is that of the node.
-    pub(crate) fn new(
+    /// Sets up the client, and logs its users in. `setup` is that of the node.
+    pub(crate) async fn new(
         load: &Load,
         requests: &Requests,
         setup: &Setup,
         behaviours: &Behaviours,
-        numbers: &RequestNumbers,
+        from: &Source,
+        states: &LoadStates,
     ) -> Result<Self, LoadError> {
         let unknown = || LoadError::NoPeer("the build of this node has no such request");
         let hindrances = Arc::<Mutex<Hindrances>>::default();
-        let make = match &requests.client {
-            RequestClient::Http(given) => http::client(load, given, setup, hindrances.clone())?,
+        let client = match &requests.client {
+            RequestClient::Http(given) => {
+                let plan = states.plan(&load.id, given)?;
+                let client =
+                    http::Client::new(load, given, requests.timeout, plan, setup, &hindrances).await?;
+                uncounted_future(client.log_all_in(&Time::of(from, Duration::ZERO))).await;
+                Client::Http(client)
+            }
             RequestClient::Function { name, args } => {
                 let connect = behaviours.requests.get(name).ok_or_else(unknown)?;
                 let setup = Setup { label: load.id.clone(), args: args.clone(), ..setup.clone() };
                 std::panic::catch_unwind(AssertUnwindSafe(|| connect(&setup)))
+                    .map(Client::Function)
                     .map_err(|_| LoadError::NoPeer("the function that makes its client has panicked"))?
             }
             _ => return Err(unknown()),
@@ -59,12 +94,12 @@ impl Requester {
 
         let first = || Arc::new(AtomicU64::new(place(load, &setup.node)));
         Ok(Self {
-            make,
+            client,
             keys: KeyDraw::new(requests.keys, &load.id),
             timeout: requests.timeout,
-            next_number: numbers.0.lock().entry(load.id.clone()).or_insert_with(first).clone(),
+            next_number: states.next_numbers.lock().entry(load.id.clone()).or_insert_with(first).clone(),
             nodes: 1 + load.also_from.len() as u64,
-            on_hindrance: count_hindrances(setup, hindrances.clone()),
+            on_hindrance: count_hindrances(load, setup, hindrances.clone()),
             hindrances,
         })
     }
@@ -74,12 +109,31 @@ impl Requester {
         std::mem::take(&mut self.hindrances.lock())
     }
 
-    /// Makes the next request. An error is the kind of its failure.
-    pub(super) async fn request(&self) -> Result<(), String> {
+    /// The lines that add the logins before the load to its log.
+    pub(crate) fn log_of_logins(&self) -> String {
+        match &self.client {
+            Client::Http(client) => client.plan.login_times.lock().log(),
+            Client::Function(_) => String::new(),
+        }
+    }
+
+    /// Makes the next request, or sequence of requests. An error is the kind of its failure.
+    pub(super) async fn request(&self, watch: &mut Stopwatch<'_>) -> Result<(), String> {
         let number = self.next_number.fetch_add(self.nodes, Relaxed);
         let request = LoadRequest { number, key: self.keys.of(number) };
 
-        let made = AssertUnwindSafe(async { (self.make)(request).await }).catch_unwind();
+        match &self.client {
+            Client::Function(make) => self.call(make, request).await,
+            Client::Http(client) => {
+                // Each wrapper would copy a future of several kilobytes that is not pinned here.
+                let operation = pin!(client.operate(request, watch));
+                ON_HINDRANCE.scope(self.on_hindrance.clone(), uncounted_future(operation)).await
+            }
+        }
+    }
+
+    async fn call(&self, make: &MakeRequest, request: LoadRequest) -> Result<(), String> {
+        let made = AssertUnwindSafe(async { make(request).await }).catch_unwind();
         let made = ON_HINDRANCE.scope(self.on_hindrance.clone(), made);
         match tokio::time::timeout(self.timeout, made).await {
             Ok(Ok(result)) => result,
@@ -89,8 +143,10 @@ impl Requester {
     }
 }
 
-fn count_hindrances(setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnHindrance {
-    let hosts = setup.shared.hosts().to_vec();
+fn count_hindrances(load: &Load, setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnHindrance {
+    // A server on this machine may have the address of a node.
+    let has_url = load.http().is_some_and(|http| http.url.is_some());
+    let hosts = if has_url { Vec::new() } else { setup.shared.hosts().to_vec() };
     Arc::new(move |address, what| {
         let mut at_address = hosts.iter().filter(|host| host.ip == address.ip());
         let server = match (at_address.next(), at_address.next()) {

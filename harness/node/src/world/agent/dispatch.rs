@@ -22,7 +22,7 @@ use super::gauges::Sampler;
 use crate::behaviour::machine::Machine;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::Network;
-use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
+use crate::load::{self, LoadStates, Requester, Slices, SocketCounts, Source};
 use crate::program::{NodePrograms, Probing};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
@@ -82,7 +82,7 @@ pub(crate) struct Agent {
     pub(super) platform: Arc<dyn NodePlatform>,
     /// The slices of loads that have not measured all of them.
     slices: Slices,
-    request_numbers: RequestNumbers,
+    load_states: LoadStates,
     /// Whether the fault `cpu-hog` is active.
     hog: Arc<AtomicBool>,
     /// Counts the starts and ends of the fault `hostile`.
@@ -139,7 +139,7 @@ impl Agent {
             clock,
             platform,
             slices: Slices::default(),
-            request_numbers: RequestNumbers::default(),
+            load_states: LoadStates::default(),
             hog: Arc::default(),
             hostile_changes: Arc::default(),
             calls: Calls::default(),
@@ -232,6 +232,7 @@ impl Agent {
                 reply(self.node.exchange(self.node.name(), query).await.map_err(NodeError::new)?)
             }
             NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
+            NodeCommand::RequestTotals { load } => reply(self.load_states.totals(&load)),
             NodeCommand::IsIdle => reply(self.is_idle()),
             NodeCommand::Label { process } => reply(self.context.shared.registry.label_in_runtime(process)),
             NodeCommand::Check => {
@@ -346,13 +347,25 @@ impl Agent {
         };
         let tally = self.context.shared.tallies.find(label);
         let load = &self.context.scenario.loads[load];
-        let connect = |requests| {
-            Requester::new(load, requests, &self.setup, &self.context.behaviours, &self.request_numbers)
-        };
-        let client = load.round.requests().map(connect).transpose().map_err(NodeError::new)?;
-        load::run(load, &source, to, tally.as_deref(), client.map(Arc::new), &self.slices)
-            .await
-            .map_err(NodeError::new)
+        let mut client = None;
+        if let Some(requests) = load.round.requests() {
+            let new = Requester::new(
+                load,
+                requests,
+                &self.setup,
+                &self.context.behaviours,
+                &source,
+                &self.load_states,
+            );
+            client = Some(Arc::new(Box::pin(new).await?));
+        }
+
+        let mut figures =
+            load::run(load, &source, to, tally.as_deref(), client.clone(), &self.slices).await?;
+        if let Some((figures, client)) = figures.as_mut().zip(client) {
+            figures.log += &client.log_of_logins();
+        }
+        Ok(figures)
     }
 
     /// Runs an audit as a process, so that its panic is its result.

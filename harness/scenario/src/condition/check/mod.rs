@@ -30,7 +30,7 @@ pub use declared::Ids;
 
 /// What the value of a whole expression must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     /// True or false.
     Condition,
     Value,
@@ -43,13 +43,19 @@ pub(super) fn check(
     declared: Declared<'_>,
     wanted: Wanted,
 ) -> Vec<Problem> {
-    let mut check = Check { source, declared, scope: Vec::new(), flaws: Vec::new() };
-    let whole = check.part(expression);
-    if wanted == Wanted::Condition && check.flaws.is_empty() && !is_boolean(&whole.shape) {
-        let message = format!("a condition must be true or false, but this is {}", whole.shape.describe());
-        check.flaw(&whole.span, message, "compare it with something, for example `nodes.size() == 3`");
-    }
-    check.flaws
+    Check { source, declared, sees_cluster: true, scope: Vec::new(), flaws: Vec::new() }
+        .whole(expression, wanted)
+}
+
+/// The same for an expression that has these variables instead of the cluster's.
+pub(super) fn check_with(
+    source: &str,
+    expression: &mut Expression,
+    scope: Vec<(String, Shape)>,
+    wanted: Wanted,
+) -> Vec<Problem> {
+    let declared = Declared { ids: &Ids::default(), nodes: None, trusts: None };
+    Check { source, declared, sees_cluster: false, scope, flaws: Vec::new() }.whole(expression, wanted)
 }
 
 /// A part of the expression that has been checked.
@@ -65,12 +71,25 @@ struct Part {
 struct Check<'a> {
     source: &'a str,
     declared: Declared<'a>,
+    /// Whether the variables of an observed cluster exist.
+    sees_cluster: bool,
     /// The variables of the macros around an expression.
     scope: Vec<(String, Shape)>,
     flaws: Vec<Problem>,
 }
 
 impl Check<'_> {
+    fn whole(mut self, expression: &mut Expression, wanted: Wanted) -> Vec<Problem> {
+        let whole = self.part(expression);
+        if wanted == Wanted::Condition && self.flaws.is_empty() && !is_boolean(&whole.shape) {
+            let message =
+                format!("a condition must be true or false, but this is {}", whole.shape.describe());
+            let example = if self.sees_cluster { "nodes.size() == 3" } else { "body.total == 3" };
+            self.flaw(&whole.span, message, format!("compare it with something, for example `{example}`"));
+        }
+        self.flaws
+    }
+
     /// Reports a flaw. Returns the shape of the part that has it: unknown, so that one mistake is told once.
     fn flaw(&mut self, span: &Range<usize>, message: String, help: impl Into<String>) -> Shape {
         if self.would_tell(span) {
@@ -155,7 +174,7 @@ impl Check<'_> {
 
     fn variable(&mut self, span: &Range<usize>, name: &str) -> Shape {
         let local = self.scope.iter().rev().find(|(local, _)| local == name).map(|(_, shape)| shape);
-        if let Some(shape) = local.or_else(|| variables::shape(name)) {
+        if let Some(shape) = local.or_else(|| variables::shape(name).filter(|_| self.sees_cluster)) {
             return shape.clone();
         }
         if Type::from_name(name).is_some() {
@@ -163,8 +182,8 @@ impl Check<'_> {
         }
 
         let locals = self.scope.iter().map(|(name, _)| name.as_str());
-        let help =
-            suggestion(name, variables::all().map(|(name, _)| name as &str).chain(locals), "variables");
+        let of_cluster = variables::all().filter(|_| self.sees_cluster).map(|(name, _)| name as &str);
+        let help = suggestion(name, of_cluster.chain(locals), "variables");
         self.flaw(span, format!("unknown variable `{name}`"), help)
     }
 

@@ -1,0 +1,157 @@
+//! Loads on a server that the test runs on loopback: `bench URL`, and files with `url`.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+
+use serde_json::Value;
+
+use crate::folder::{Ended, Folder};
+
+/// Starts a server that answers each request with a token. Returns its URL, and each line that it has read.
+fn server() -> (String, Receiver<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("it is bound"));
+    let (seen, lines) = channel();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let seen = seen.clone();
+            thread::spawn(move || answer(&stream, &seen));
+        }
+    });
+    (url, lines)
+}
+
+fn answer(mut stream: &TcpStream, seen: &Sender<String>) -> Option<()> {
+    let body = r#"{"token": "kept-s3cret", "echo": "given-s3cret", "pin": 918273645}"#;
+    let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    BufReader::new(stream).lines().map_while(Result::ok).try_for_each(|line| {
+        if line.is_empty() { stream.write_all(response.as_bytes()).ok() } else { seen.send(line).ok() }
+    })
+}
+
+/// A file whose closed load has these keys, and these keys of `http`.
+pub(crate) fn scenario(load: &str, http: &str) -> String {
+    format!(
+        "about = 'x'\nworlds = ['inproc', 'process', 'sim']\nnode = [{{ name = 'user', cluster = false }}]\nstep = [{{ load = 'it' }}]
+        [[load]]\nid = 'it'\nfrom = 'user'\nmodel = 'closed'\n{load}\n[load.http]\n{http}"
+    )
+}
+
+#[track_caller]
+pub(crate) fn assert_ends(ended: &Ended, code: i32, text: &str) {
+    assert!(ended.code == Some(code) && ended.text.contains(text), "{:?}\n{}", ended.code, ended.text);
+}
+
+fn all_text(path: &Path) -> String {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| all_text(&entry.expect("an entry").path())).collect(),
+        Err(_) => String::from_utf8_lossy(&fs::read(path).expect("a file")).into_owned(),
+    }
+}
+
+#[test]
+fn bench_sends_ten_requests_a_second_unless_it_is_asked_for_the_saturation() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    let url = format!("{url}/items?page=1");
+    let bench = |options: &[&str]| {
+        let ended = folder.regatta([&["bench", &url, "--rounds=1", "--duration=1s"], options].concat());
+        // A busy machine cannot send on time, and then has no latency.
+        assert!(
+            ended.code == Some(0) || ended.text.contains("the load generator was late"),
+            "{}",
+            ended.text
+        );
+        ended.text
+    };
+
+    bench(&[]);
+    assert_eq!(lines.try_iter().filter(|line| line == "GET /items?page=1 HTTP/1.1").count(), 12);
+
+    bench(&["--saturation", "--connections=3", "--save=before"]);
+    let stored: Value =
+        serde_json::from_str(&all_text(&folder.path().join("results/runs/before/manifest.json")))
+            .expect("JSON");
+    let saturation = stored["loads"].as_array().and_then(|loads| loads.last()).expect("a load");
+    assert_eq!([0, 1, 2].map(|step| saturation["steps"][step]["in_flight"].clone()), [1, 2, 3]);
+
+    let compared = bench(&["--saturation", "--connections=2", "--baseline=before"]);
+    assert!(compared.contains("Compared with before") && compared.contains("was 3 and is 2"), "{compared}");
+}
+
+#[test]
+fn wrong_options_are_refused_before_any_request() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    for (arguments, text) in [
+        (["scenarios", "--rate=5"], "need a URL"),
+        ([&url, "scenarios"], "either one URL"),
+        ([&url, "--header=Token"], "NAME: VALUE"),
+        ([&url, "--check=boddy.ok"], "did you mean `body`?"),
+        ([&url.replace("//", "//ann:word@"), "--rate=5"], "a password in a URL"),
+    ] {
+        assert_ends(&folder.regatta(["bench", arguments[0], arguments[1]]), 64, text);
+    }
+    assert_eq!(lines.try_iter().count(), 0);
+}
+
+#[test]
+fn a_file_with_a_url_runs_only_by_its_name_and_in_real_time() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    let file = "scenarios/load/gate.toml";
+    folder
+        .write(file, scenario("messages = 3", &format!("url = '{url}/v1/'\npath = '/items'\nname = 'list'")));
+
+    for (arguments, code) in [
+        (&["run"][..], 64),
+        (&["run", "scenarios/load"], 64),
+        (&["bench"], 64),
+        (&["explore", file], 64),
+        (&["run", file, "--world=sim"], 69),
+        // That is how the web page runs a file.
+        (&["run", file, "--live"], 69),
+    ] {
+        assert_ends(&folder.regatta(arguments), code, "`url`");
+    }
+    assert_eq!(lines.try_iter().count(), 0);
+
+    assert_ends(&folder.regatta(["run", file, "--world=process"]), 0, "3 answered");
+    assert_ends(&folder.regatta(["bench", file, "--rounds=1", "--save=a"]), 0, "Named requests");
+    assert_ends(&folder.regatta(["bench", "--stored=a", "--baseline=a"]), 0, "request.list.p99_us");
+    assert_eq!(lines.try_iter().filter(|line| line == "GET /v1/items HTTP/1.1").count(), 6);
+}
+
+#[test]
+fn secrets_reach_the_server_and_no_report_or_stored_file() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    let requests = "path = '/{{kept.token}}'
+        headers.Key = '{{env.KEY}}'
+        login = { name = 'login', path = '/', keep = { token = 'body.token', pin = 'body.pin' } }";
+
+    for (verb, check, code) in
+        [("bench", "status == 200", 0), ("run", "body.echo + kept.token + text > body.pin", 1)]
+    {
+        folder.write(
+            "it.toml",
+            scenario("messages = 2", &format!("url = '{url}'\n{requests}\ncheck = '{check}'")),
+        );
+        let mut command = folder.command();
+        command
+            .args([verb, "it.toml", "--json=out.json"])
+            .env("KEY", "given-s3cret")
+            .env("RUST_LOG", "trace");
+        let output = command.output().expect("it runs");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+
+        let seen: String = lines.try_iter().collect();
+        assert!(seen.contains("GET /kept-s3cret") && seen.contains("Key: given-s3cret"), "{seen}");
+        let written = format!("{output:?}{}", all_text(folder.path()));
+        assert!(!written.contains("s3cret") && !written.contains("918273645"), "{written}");
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads a file of users or of data: CSV with a line of names, or JSON Lines.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use regatta_scenario::condition::value::{self, Value};
+use thiserror::Error;
+
+use super::csv::{self, Record};
+
+/// Why a file has no usable rows. No message quotes the file: without a line of names, even the first line has passwords.
+#[derive(Debug, Error)]
+pub(crate) enum RowsError {
+    #[error("{0}; its path counts from the folder of the project")]
+    Unreadable(#[from] io::Error),
+    #[error("it has more than {} MiB; use fewer rows", BYTES_MAX >> 20)]
+    TooLarge,
+    #[error("line {line} is neither UTF-8 nor UTF-16; save the file as \"CSV UTF-8\"")]
+    Encoding { line: usize },
+    #[error("a quote in the row on line {line} is never closed")]
+    OpenQuote { line: usize },
+    #[error("line {line} has more fields than the first line has names; quote a value that has a separator")]
+    TooManyFields { line: usize },
+    #[error("line {line} is no JSON object; write one object on each line")]
+    NoObject { line: usize },
+    #[error(
+        "the row on line {line} needs exactly one column `{name}`; the first line of a CSV file names the columns"
+    )]
+    Column { line: usize, name: String },
+    #[error("it has no rows")]
+    Empty,
+}
+
+/// The rows as maps, of which there is at least one. Each row has the `needed` columns.
+pub(super) fn read(path: &Path, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > BYTES_MAX { Err(RowsError::TooLarge) } else { parse(&bytes, needed) }
+}
+
+fn parse(bytes: &[u8], needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
+    let text = decode(bytes)?;
+    let rows = if text.trim_start().starts_with(['{', '[']) {
+        of_json(&text, needed)
+    } else {
+        of_csv(&text, needed)
+    }?;
+    if rows.is_empty() { Err(RowsError::Empty) } else { Ok(rows) }
+}
+
+/// A file in a code page does not say which one, and a wrong guess would send other names than the user's.
+fn decode(bytes: &[u8]) -> Result<String, RowsError> {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        String::from_utf16_lossy(&Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit)))
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => Ok(utf16(rest, u16::from_le_bytes)),
+        [0xfe, 0xff, rest @ ..] => Ok(utf16(rest, u16::from_be_bytes)),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).map(str::to_owned).map_err(|error| {
+            RowsError::Encoding { line: rest[..error.valid_up_to()].split(|byte| *byte == b'\n').count() }
+        }),
+    }
+}
+
+fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
+    let lines = (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty());
+    let rows = lines.map(|(line, text)| {
+        let object: serde_json::Map<_, _> =
+            serde_json::from_str(text).map_err(|_| RowsError::NoObject { line })?;
+        let names: Vec<String> = object.keys().map(|name| column_name(name)).collect();
+        row(line, &names, object.values().map(Value::from), needed)
+    });
+    rows.collect()
+}
+
+fn of_csv(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
+    let mut records = csv::records(text)?.into_iter();
+    let names: Vec<String> =
+        records.next().ok_or(RowsError::Empty)?.fields.iter().map(|name| column_name(name)).collect();
+
+    let rows = records.map(|Record { line, fields }| {
+        if fields.iter().skip(names.len()).any(|field| !field.is_empty()) {
+            return Err(RowsError::TooManyFields { line });
+        }
+        // Excel may leave out the empty fields at the end of a row.
+        let fields = fields.iter().map(String::as_str).chain(std::iter::repeat(""));
+        row(line, &names, fields.map(value::text), needed)
+    });
+    rows.collect()
+}
+
+fn row(
+    line: usize,
+    names: &[String],
+    values: impl Iterator<Item = Value>,
+    needed: &BTreeSet<&str>,
+) -> Result<Value, RowsError> {
+    match needed.iter().find(|needed| names.iter().filter(|name| name == *needed).count() != 1) {
+        Some(name) => Err(RowsError::Column { line, name: (*name).to_owned() }),
+        None => {
+            Ok(value::map(names.iter().map(String::as_str).zip(values).filter(|(name, _)| !name.is_empty())))
+        }
+    }
+}
+
+/// A name that a placeholder can have: `First_Name` for `First Name`.
+fn column_name(written: &str) -> String {
+    written.trim().replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_")
+}
+
+/// All rows are in memory, where a short field takes about 100 bytes.
+const BYTES_MAX: u64 = 16 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn column(bytes: &[u8]) -> Result<Vec<Value>, RowsError> {
+        let rows = parse(bytes, &["Full_Name"].into())?;
+        Ok(rows.iter().map(|row| row.get("Full_Name").expect("it is needed").clone()).collect())
+    }
+
+    #[test]
+    fn a_table_is_the_same_in_each_way_of_saving_it() {
+        let quoted = "\"Zoë, \"\"Z\"\";\nJr\"";
+        let unicode_text = format!("\u{feff}id\tFull Name\r\n1\t{quoted}\r\n2\t007\r\n3\t\r\n");
+        for file in [
+            format!("id, Full Name\n1,{quoted}\n2,007\n3").into_bytes(),
+            format!("\u{feff}Full Name,id,,\r\n{quoted},1,,\r\n007,2,,\r\n,3,,\r\n,,,\r\n").into(),
+            format!("\"a,b,c\";Full Name\r1,5;{quoted}\r2\";007\r3;\"\"\r").into(),
+            format!("sep=|\r\nid|Full Name\r\n1|{quoted}\r\n2|007\r\n3|").into(),
+            unicode_text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            unicode_text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            [r#"{"Full Name": "Zoë, \"Z\";\nJr"}"#, "", r#"{"Full Name": "007"}"#, r#"{"Full Name": ""}"#]
+                .join("\r\n")
+                .into(),
+        ] {
+            let expected = ["Zoë, \"Z\";\nJr", "007", ""].map(value::text);
+            assert_eq!(column(&file).expect("rows"), expected, "{}", file.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_line_and_quotes_nothing() {
+        for (file, message) in [
+            (&b"Full Name\n\"a\nb\"\n\"secret\n"[..], "line 4 is never closed"),
+            (b"Full Name\r\na,secret", "line 2 has more fields"),
+            (b"Full Name\nsecret\xeb", "line 2 is neither UTF-8"),
+            (b"ann,secret\nbob,secret", "exactly one column `Full_Name`"),
+            (b"Full Name,Full_Name\na,b", "exactly one column"),
+            (b"{\"Full Name\": 1}\n\"secret\"", "line 2 is no JSON object"),
+            (b"Full Name\n", "no rows"),
+        ] {
+            let error = column(file).expect_err(message).to_string();
+            assert!(error.contains(message) && !error.contains("secret"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Expressions over an HTTP response: the `check` of a request, and the values in its `keep`.
+
+use regatta_types::{Words as _, words};
+
+use super::budget::STEPS_MAX;
+use super::check::{self, Wanted};
+use super::evaluate::Scope;
+use super::shape::Shape;
+use super::{Condition, Observation, Value, parse};
+use crate::diagnostic::Problem;
+
+words! {
+    /// A variable of an expression over a response.
+    pub enum ResponseVariable {
+        /// The status code.
+        Status = "status",
+        /// The body as JSON. It is absent if the body is no JSON.
+        Body = "body",
+        /// The body as text.
+        Text = "text",
+        /// The headers, by their names in lower case.
+        Headers = "headers",
+        /// The cookies that the response sets.
+        Cookies = "cookies",
+        /// The values that earlier requests have kept.
+        Kept = "kept",
+        /// The user.
+        User = "user",
+        /// The row of the data file.
+        Row = "row",
+        /// The drawn key.
+        Key = "key",
+        /// The number of the operation.
+        Number = "number",
+    }
+}
+
+impl ResponseVariable {
+    fn shape(self) -> Shape {
+        match self {
+            Self::Status | Self::Key | Self::Number => Shape::Number,
+            Self::Body => Shape::Any,
+            Self::Text => Shape::TEXT,
+            Self::Headers | Self::Cookies => Shape::map(Shape::TEXT, Shape::TEXT),
+            Self::Kept | Self::User | Self::Row => Shape::map(Shape::TEXT, Shape::Any),
+        }
+    }
+}
+
+impl Condition {
+    /// Compiles an expression whose only variables are the [`ResponseVariable`]s.
+    pub(crate) fn of_response(source: &str, wanted: Wanted, has_row: bool) -> Result<Self, Vec<Problem>> {
+        let mut expression = parse::parse(source).map_err(|mistake| vec![mistake])?;
+        let variables = ResponseVariable::ALL.iter().filter(|it| has_row || **it != ResponseVariable::Row);
+        let variables = variables.map(|it| (it.name().to_owned(), it.shape()));
+        let flaws = check::check_with(source, &mut expression, variables.collect(), wanted);
+        if flaws.is_empty() {
+            Ok(Self { source: source.into(), expression: expression.into() })
+        } else {
+            Err(flaws)
+        }
+    }
+
+    /// The value of the expression. `None` if it has no value, or a value that no observation can have, such as bytes.
+    #[must_use]
+    pub fn value(&self, observation: &Observation) -> Option<Value> {
+        Scope::new(observation, STEPS_MAX).evaluate(&self.expression).ok()?.as_value()
+    }
+}

@@ -1,0 +1,155 @@
+//! The method, the path, the headers and the body of an HTTP request, and the placeholders in them.
+
+use regatta_types::Words;
+use serde_json::json;
+
+use super::fields::Fields;
+use super::template::placeholders;
+use crate::model::{KEY_PLACEHOLDER, NUMBER_PLACEHOLDER, RequestPiece, ValueSource};
+use crate::tree::Value;
+
+/// A request as its table has it.
+pub(super) struct Written {
+    pub(super) method: String,
+    pub(super) path: String,
+    pub(super) headers: Vec<(String, String)>,
+    pub(super) body: String,
+    pub(super) statuses: Vec<u16>,
+}
+
+impl Written {
+    pub(super) fn read(f: &Fields<'_>) -> Self {
+        let written = Self {
+            method: f.text("method", "POST").map(method).or("GET".to_owned()),
+            path: f.text("path", "/carts/{key}").map(single_braces).or_default(),
+            headers: headers(f),
+            body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
+            statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
+        };
+        if !f.is_right() {
+            return written;
+        }
+
+        if !is_token(&written.method) {
+            f.report("method", "`method` must be one word", "for example \"POST\"");
+        }
+        if f.has("path") && !written.path.starts_with('/') {
+            f.report("path", "`path` must begin with `/`", "name the server in `to` and `port`, or in `url`");
+        }
+        if written.path.contains('#') {
+            f.warn("path", "`#` and what follows it are not sent", "write `%23` to send a `#`");
+        }
+        written.texts().for_each(|(key, text)| check_placeholders(f, key, text));
+        written
+    }
+
+    /// The texts that may have placeholders, each with its key in the file.
+    pub(super) fn texts(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let values = self.headers.iter().map(|(_, value)| ("headers", value));
+        [("path", &self.path), ("body", &self.body)].into_iter().chain(values)
+    }
+}
+
+/// Splits a text at its placeholders.
+pub(super) fn pieces(text: &str) -> Vec<RequestPiece> {
+    let values =
+        placeholders(text).filter_map(|(start, name)| Some((start, name.len() + "{{}}".len(), value(name)?)));
+    let mut found: Vec<_> = values.collect();
+    for (word, piece) in [(KEY_PLACEHOLDER, RequestPiece::Key), (NUMBER_PLACEHOLDER, RequestPiece::Number)] {
+        found.extend(text.match_indices(word).map(|(start, _)| (start, word.len(), piece.clone())));
+    }
+    found.sort_by_key(|(start, ..)| *start);
+
+    let plain = |text: &str| (!text.is_empty()).then(|| RequestPiece::Text(text.to_owned()));
+    let mut pieces = Vec::new();
+    let mut done = 0;
+    for (start, length, piece) in found {
+        pieces.extend(plain(&text[done..start]));
+        pieces.push(piece);
+        done = start + length;
+    }
+    pieces.extend(plain(&text[done..]));
+    pieces
+}
+
+/// Reports what looks like a placeholder, but is not one.
+pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
+    let help = "the placeholders are `{key}`, `{number}`, `{{env.NAME}}`, `{{user.NAME}}`, `{{row.NAME}}` and `{{kept.NAME}}`";
+    // A column of a spreadsheet may well have a space in its name.
+    let is_malformed = |(start, _): (usize, &str)| placeholders(text).all(|(other, _)| other != start);
+
+    if let Some((_, name)) = placeholders(text).find(|(_, name)| value(name).is_none()) {
+        f.flaw(key, format!("a request has no placeholder `{{{{{name}}}}}`"), help);
+    } else if ["{{row.", "{{user."].iter().any(|start| text.match_indices(start).any(is_malformed)) {
+        let help = "write `_` for each character of a column's name that is no ASCII letter, digit or `-`";
+        f.flaw(key, "the placeholder of a column is malformed", help);
+    } else if let Some(word) = unknown_placeholder(text) {
+        // Single braces also occur in real requests, as in GraphQL.
+        f.warn(key, format!("`{word}` is sent as it stands"), help);
+    }
+}
+
+fn value(placeholder: &str) -> Option<RequestPiece> {
+    let (source, name) = placeholder.split_once('.')?;
+    Some(RequestPiece::Value(ValueSource::from_name(source)?, name.to_owned()))
+}
+
+/// Reads `{{ name }}`, the notation of many other tools, as `{{name}}`, and `{{key}}` as `{key}`.
+pub(super) fn single_braces(mut text: String) -> String {
+    let tight = text.replace("{{ ", "{{").replace(" }}", "}}");
+    for (_, name) in placeholders(&tight) {
+        text = text.replace(&["{{ ", name, " }}"].concat(), &["{{", name, "}}"].concat());
+    }
+    for placeholder in [KEY_PLACEHOLDER, NUMBER_PLACEHOLDER] {
+        text = text.replace(&["{", placeholder, "}"].concat(), placeholder);
+    }
+    text
+}
+
+/// Servers tell `post` from `POST`, and know only the latter. A method of the service's own keeps its spelling.
+fn method(given: String) -> String {
+    let capitals = given.to_ascii_uppercase();
+    if METHODS.contains(&capitals.as_str()) { capitals } else { given }
+}
+
+fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
+    let schema = &|| json!({ "type": "object", "additionalProperties": { "type": "string" } });
+    let headers = f.value("headers", "{ Idempotency-Key = \"{number}\" }", schema, |given| {
+        let table = given.node.as_table().or_else(|| given.wrong_type("a table of texts"))?;
+        let mut headers = Vec::new();
+        for entry in &table.entries {
+            let name = &entry.key;
+            let value = entry.node.as_text().filter(|value| !value.contains(char::is_control));
+            let is_framing = FRAMING.iter().any(|framing| framing.eq_ignore_ascii_case(name));
+            match value {
+                _ if !is_token(name) => given.report(format!("`{name}` is not the name of a header"), None),
+                _ if is_framing => given.report(format!("the client sets `{name}` itself"), "remove it"),
+                Some(value) => headers.push((name.clone(), single_braces(value.to_owned()))),
+                // It has been reported.
+                None if matches!(entry.node.value, Value::Bad) => {}
+                None => given.report(format!("the header `{name}` must be a text of one line"), None),
+            }
+        }
+        Some(headers)
+    });
+    headers.or_default()
+}
+
+/// Those of RFC 9110, section 9, and of RFC 5789.
+const METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"];
+/// The headers that say where a body ends.
+const FRAMING: [&str; 2] = ["Content-Length", "Transfer-Encoding"];
+
+/// As RFC 9110 defines it, in section 5.6.2.
+fn is_token(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it))
+}
+
+/// The first word in braces that is no placeholder. JSON has none, because it quotes its names.
+fn unknown_placeholder(text: &str) -> Option<&str> {
+    text.match_indices('{').find_map(|(start, _)| {
+        let letters = text[start + 1..].find(|it: char| !it.is_ascii_alphabetic() && it != '_')?;
+        let word = text.get(start..start + letters + 2).filter(|word| letters > 0 && word.ends_with('}'))?;
+        (![KEY_PLACEHOLDER, NUMBER_PLACEHOLDER].contains(&word)).then_some(word)
+    })
+}

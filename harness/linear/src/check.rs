@@ -7,19 +7,23 @@ use regatta_text::{name_text, plural};
 
 use crate::history::{End, History, Operation};
 use crate::model::Model;
+use crate::models::{Shortcut, Timed};
 use crate::search::{Found, search};
-use crate::violation::{Row, Violation};
+use crate::violation::{NoOrder, Row, Violation, Wording, short};
 
 /// The default bound on the search of one key: see [`check_within`].
 pub const STEPS_MAX: u64 = 20_000_000;
+/// A key with more operations is not searched only to explain a violation that is already known.
+const EXPLAINED_MAX: usize = 10_000;
 
-/// The result of a [`check`].
+/// The result of a [`check`], or of judging another [`Property`](crate::Property).
 #[derive(Debug, Clone)]
 #[must_use]
 pub enum Verdict {
-    /// Some order explains all answers, and there is at least one answer.
+    /// Some order explains all answers, and there is at least one answer. For another property: it holds, and the history
+    /// could have shown otherwise.
     Linearizable,
-    /// No order does.
+    /// No order does, or the property is violated.
     Violation(Box<Violation>),
     /// The history proves nothing either way.
     Unknown(Undecided),
@@ -49,6 +53,10 @@ pub enum Undecided {
         /// The first operation that no order so far explains, as text.
         unexplained: String,
     },
+    /// The check could not have failed. The text says what the history lacks.
+    NoEvidence(String),
+    /// The clients have broken a rule of the check, as by appending an element twice. The text says where.
+    Unusable(String),
 }
 
 /// Checks a history against a model, within [`STEPS_MAX`] steps.
@@ -63,12 +71,20 @@ pub fn check<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> Ver
 /// never reaches the bound while states are small. Each key that reaches it halves it for the others.
 /// The verdict does not depend on the speed of the machine.
 pub fn check_within<M: Model>(model: &M, history: &History<M::Input, M::Output>, steps_max: u64) -> Verdict {
-    if history.operations.iter().all(|operation| operation.output().is_none()) {
-        let last_reason = history.operations.iter().rev().find_map(|operation| match &operation.ended {
-            Some((_, End::Failed(reason) | End::GivenUp(reason))) => Some(reason.clone()),
-            _ => None,
-        });
-        return Verdict::Unknown(Undecided::NoAnswer { invoked: history.len(), last_reason });
+    let operation = |it: &Operation<M::Input, M::Output>| {
+        format!("{} → {}", short(&it.input), it.output().map_or_else(|| "?".to_owned(), short))
+    };
+    check_worded(model, history, steps_max, &Wording { operation: &operation, state: &short })
+}
+
+pub(crate) fn check_worded<M: Model>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    steps_max: u64,
+    wording: &Wording<'_, M>,
+) -> Verdict {
+    if let Some(why) = without_answer(history) {
+        return Verdict::Unknown(why);
     }
 
     let mut keys: BTreeMap<Option<String>, Vec<&Operation<_, _>>> = BTreeMap::new();
@@ -79,21 +95,57 @@ pub fn check_within<M: Model>(model: &M, history: &History<M::Input, M::Output>,
     let mut steps_max = steps_max;
     let mut undecided = None;
     for (key, operations) in keys {
+        match shortcut(model, &operations) {
+            Shortcut::Linearizable => continue,
+            Shortcut::Refuted(refutation) => {
+                // The verdict stands. A short search may still find an earlier wrong answer, and the order that leads to it.
+                let found = (operations.len() <= EXPLAINED_MAX).then(|| search(model, &operations, 0));
+                debug_assert!(!matches!(found, Some(Found::Order)), "an order exists despite {refutation:?}");
+                return match found {
+                    Some(Found::DeadEnd(dead_end)) => NoOrder::searched(key, &operations, &dead_end, wording),
+                    _ => NoOrder::refuted(key, &operations, &refutation, wording),
+                }
+                .verdict();
+            }
+            Shortcut::Undecided => {}
+        }
+
         match search(model, &operations, steps_max) {
             Found::Order => {}
             Found::DeadEnd(dead_end) => {
-                return Verdict::Violation(Box::new(Violation::new(key, &operations, &dead_end)));
+                return NoOrder::searched(key, &operations, &dead_end, wording).verdict();
             }
             Found::Bound(stuck) => {
                 let answered = operations.iter().filter(|operation| operation.output().is_some()).count();
                 let unanswered = operations.len() - answered;
-                let unexplained = Row::new(operations[stuck]).to_string();
+                let unexplained = Row::new(operations[stuck], wording).to_string();
                 undecided.get_or_insert(Undecided::Bound { key, answered, unanswered, unexplained });
                 steps_max /= 2;
             }
         }
     }
     undecided.map_or(Verdict::Linearizable, Verdict::Unknown)
+}
+
+fn shortcut<M: Model>(model: &M, operations: &[&Operation<M::Input, M::Output>]) -> Shortcut {
+    let timed = operations.iter().map(|it| Timed {
+        input: &it.input,
+        output: it.output(),
+        invoked: it.invoked.position,
+        answered: it.answered_at(),
+    });
+    model.shortcut(&timed.collect::<Vec<_>>())
+}
+
+/// Why there is nothing to judge, if no operation has an answer.
+pub(crate) fn without_answer<I, O>(history: &History<I, O>) -> Option<Undecided> {
+    (history.answered() == 0).then(|| {
+        let last_reason = history.operations.iter().rev().find_map(|operation| match &operation.ended {
+            Some((_, End::Failed(reason) | End::GivenUp(reason))) => Some(reason.clone()),
+            _ => None,
+        });
+        Undecided::NoAnswer { invoked: history.len(), last_reason }
+    })
 }
 
 impl fmt::Display for Undecided {
@@ -106,6 +158,8 @@ impl fmt::Display for Undecided {
                 write!(f, "{} and no answer: there is nothing to judge", plural(*invoked, "operation"))?;
                 last_reason.iter().try_for_each(|reason| write!(f, "\nthe last error: {}", name_text(reason)))
             }
+            Self::NoEvidence(why) => write!(f, "the history proves nothing: {why}"),
+            Self::Unusable(why) => f.write_str(why),
             Self::Bound { key, answered, unanswered, unexplained } => {
                 write!(
                     f,
@@ -113,7 +167,8 @@ impl fmt::Display for Undecided {
                 )?;
                 key.iter().try_for_each(|key| write!(f, " of the key {}", name_text(key)))?;
                 write!(f, "\nit found no order that explains\n  {unexplained}")?;
-                write!(f, "\nuse more keys, fewer clients at a time, or fewer different operations")
+                write!(f, "\nuse more keys, fewer clients at a time, or fewer different operations")?;
+                write!(f, "\n`regatta linear --steps` can search a history for longer")
             }
         }
     }

@@ -3,6 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::violation::short_name;
+
+/// The position of an answer that never came.
+pub(crate) const NEVER: usize = usize::MAX;
+
 /// The operations of all clients. The order of the calls to its methods is the order in which things happened.
 ///
 /// An operation that is never ended may have taken effect at any time after its invocation, or never.
@@ -113,6 +118,18 @@ impl<I, O> History<I, O> {
         self.operations.is_empty()
     }
 
+    /// The invocations and answers in order of time, each with the index of its operation. Failed operations are left out.
+    pub(crate) fn in_order(&self) -> impl Iterator<Item = (usize, Option<&O>)> {
+        let mut events = vec![None; self.events + 1];
+        for (index, operation) in self.operations.iter().enumerate().filter(|(_, it)| !it.has_failed()) {
+            events[operation.invoked.position] = Some((index, None));
+            if let Some((moment, output)) = operation.answer() {
+                events[moment.position] = Some((index, Some(output)));
+            }
+        }
+        events.into_iter().flatten()
+    }
+
     fn end(&mut self, operation: OperationId, end: End<O>) {
         self.operations[operation.0].ended = Some((self.next_moment(), end));
     }
@@ -135,6 +152,26 @@ impl<I, O> Operation<I, O> {
         match &self.ended {
             Some((moment, End::Answered(output))) => Some((*moment, output)),
             _ => None,
+        }
+    }
+
+    /// The position of the answer, or [`NEVER`].
+    pub(crate) fn answered_at(&self) -> usize {
+        self.answer().map_or(NEVER, |(moment, _)| moment.position)
+    }
+
+    /// Its client and its time, by which a sentence names it.
+    pub(crate) fn who(&self) -> String {
+        format!("{} ({})", short_name(&self.client), self.span())
+    }
+
+    /// When it was invoked, and when its result was known.
+    pub(crate) fn span(&self) -> String {
+        match &self.ended {
+            Some((end, End::Answered(_) | End::Failed(_))) => {
+                format!("{} to {}", self.invoked.stamp, end.stamp)
+            }
+            _ => format!("from {}, unanswered", self.invoked.stamp),
         }
     }
 

@@ -29,18 +29,24 @@
 //! |---|---|
 //! | describe your service | [`from_fn`], [`Model`], [`Keyed`] |
 //! | use a built-in model | [`Register`], [`KeyValue`], [`Queue`] |
+//! | find lost or doubled writes in linear time | [`Set`], [`Counter`], [`Bank`] |
+//! | check the isolation of transactions | [`ListAppend`] |
 //! | explain and draw a violation | [`Violation`] |
 //! | read and write Jepsen's histories | [`jepsen`] |
 
+mod anomaly;
 mod check;
+mod diagram;
 mod history;
 pub mod jepsen;
 mod model;
 mod models;
+mod properties;
 mod search;
 #[cfg(test)]
 mod search_tests;
 mod timeline;
+mod transactions;
 mod violation;
 
 pub use check::{STEPS_MAX, Undecided, Verdict, check, check_within};
@@ -49,4 +55,6 @@ pub use model::{Model, Observed};
 pub use models::{
     ByKey, FromFn, KeyValue, KeyValueInput, Keyed, Queue, QueueInput, Register, RegisterInput, Reply, from_fn,
 };
+pub use properties::{Bank, BankInput, Counter, CounterInput, Property, Set, SetInput};
+pub use transactions::{Isolation, ListAppend, Step};
 pub use violation::Violation;

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 
-use crate::models::ByKey;
+use crate::models::{ByKey, Shortcut, Timed};
 
 /// A sequential model of a service.
 ///
@@ -71,6 +71,12 @@ pub trait Model {
     /// default it is the number of bytes that the state hashes.
     fn size(&self, state: &Self::State) -> usize {
         hashed_bytes(state)
+    }
+
+    /// What a built-in model can tell about the `operations` of one key without the search.
+    #[doc(hidden)]
+    fn shortcut(&self, _operations: &[Timed<'_, Self::Input, Self::Output>]) -> Shortcut {
+        Shortcut::Undecided
     }
 
     /// This model once for each key. Operations with different keys do not affect each other.

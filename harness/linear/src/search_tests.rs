@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use crate::history::Operation;
+use crate::search::{Found, search};
 use crate::*;
 
 /// How an operation of a test ends.
@@ -120,6 +121,11 @@ fn agrees<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> Result
     let has_answer = operations.iter().any(|operation| operation.output().is_some());
     let expected = has_answer.then(|| has_order(model, &operations, &States::<M>::new()));
     prop_assert_eq!(decided(&check(model, history)), expected);
+
+    // A shortcut may have decided that.
+    if has_answer && operations.iter().all(|operation| model.key(&operation.input).is_none()) {
+        prop_assert_eq!(Some(matches!(search(model, &operations, STEPS_MAX), Found::Order)), expected);
+    }
     Ok(())
 }
 
@@ -174,7 +180,7 @@ proptest! {
 }
 
 /// A history in which no two operations overlap, except those without an answer.
-fn in_turn<I, O>(operations: impl IntoIterator<Item = (I, Option<O>)>) -> History<I, O> {
+pub(crate) fn in_turn<I, O>(operations: impl IntoIterator<Item = (I, Option<O>)>) -> History<I, O> {
     let mut history = History::new();
     for (input, output) in operations {
         let id = history.invoke("c", input);
@@ -227,7 +233,8 @@ fn the_only_write_of_a_value_need_not_take_effect_before_the_first_read_of_it() 
 }
 
 /// What clients see of a correct service. Of the operations, the share `unanswered` has no answer, and half of those no effect.
-fn served<S, I: Clone, O>(
+pub(crate) fn served<S, I: Clone, O>(
+    seed: u64,
     clients: usize,
     count: usize,
     unanswered: f64,
@@ -235,7 +242,7 @@ fn served<S, I: Clone, O>(
     mut generate: impl FnMut(&mut fastrand::Rng) -> I,
     apply: impl Fn(&mut S, &I) -> O,
 ) -> History<I, O> {
-    let mut random = fastrand::Rng::with_seed(1);
+    let mut random = fastrand::Rng::with_seed(seed);
     let mut history = History::new();
     let mut open: Vec<Option<(OperationId, I, Option<O>)>> = (0..clients).map(|_| None).collect();
     while history.len() < count {
@@ -260,7 +267,7 @@ fn served_register(clients: usize, count: usize, unanswered: f64) -> History<Reg
     let generate = |random: &mut fastrand::Rng| {
         if random.bool() { RegisterInput::Read } else { RegisterInput::Write(random.u64(1..)) }
     };
-    served(clients, count, unanswered, None, generate, |state, input| match input {
+    served(1, clients, count, unanswered, None, generate, |state, input| match input {
         RegisterInput::Write(value) => {
             *state = Some(*value);
             Reply::Done
@@ -271,6 +278,7 @@ fn served_register(clients: usize, count: usize, unanswered: f64) -> History<Reg
 
 fn served_counter(count: usize, unanswered: f64, add_max: u64) -> History<u64, u64> {
     served(
+        1,
         3,
         count,
         unanswered,
@@ -292,6 +300,8 @@ fn a_long_history_takes_a_fixed_number_of_steps_for_each_operation() {
     let read = history.invoke("late", RegisterInput::Read);
     history.answer(read, Reply::Value(0));
     assert_eq!(decided(&check_within(&Register::default(), &history, 0)), Some(false));
+    let operations: Vec<_> = history.operations.iter().collect();
+    assert!(matches!(search(&Register::default(), &operations, 0), Found::DeadEnd(_)));
 }
 
 #[test]
@@ -402,7 +412,7 @@ it does not help to add operations that overlap, such as
 fn large_states_count_towards_the_bound() {
     fn is_stopped<M: Model<Output = Reply<T>>, T>(model: &M, input: impl Fn() -> M::Input) -> bool {
         let history = in_turn((0..500).map(|_| (input(), Some(Reply::Done))));
-        matches!(check_within(model, &history, 0), Verdict::Unknown(Undecided::Bound { .. }))
+        matches!(search(model, &history.operations.iter().collect::<Vec<_>>(), 0), Found::Bound(_))
     }
 
     let text = || "x".repeat(200);

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use regatta_text::xml::escaped;
 
 use crate::history::{Moment, Stamp};
-use crate::violation::{Row, Violation, shortened};
+use crate::violation::{NoOrder, Row, shortened};
 
-const MARGIN: usize = 16;
+pub(crate) const MARGIN: usize = 16;
 const TOP: usize = 100;
 const ROW: usize = 26;
 /// The distance between two moments.
@@ -17,7 +17,7 @@ const MOMENT: usize = 18;
 /// Moments from one label of the axis to the next.
 const LABEL_EVERY: usize = 5;
 /// At least the width of a character.
-const CHARACTER: usize = 8;
+pub(crate) const CHARACTER: usize = 8;
 /// Characters of a column. The tooltip of a row has more.
 const CHARACTERS_MAX: usize = 56;
 /// The width of the legend.
@@ -39,11 +39,11 @@ enum Role {
     Unexplained,
 }
 
-pub(crate) fn svg(violation: &Violation) -> String {
+pub(crate) fn svg(violation: &NoOrder) -> String {
     let first_place = violation.length - violation.ordered.len() + 1;
     let mut rows: Vec<(&Row, Role)> =
         violation.ordered.iter().zip((first_place..).map(Role::Ordered)).collect();
-    rows.extend(violation.others.iter().map(|row| (row, Role::Open)));
+    rows.extend(violation.others.iter().chain(&violation.witness).map(|row| (row, Role::Open)));
     rows.push((&violation.unexplained, Role::Unexplained));
     rows.sort_by_key(|(row, _)| row.invoked.position);
 
@@ -59,7 +59,11 @@ pub(crate) fn svg(violation: &Violation) -> String {
     picture.legend();
 
     let Picture { width, bottom, out, .. } = picture;
-    let height = bottom + 2 * ROW;
+    document(width, bottom + 2 * ROW, &out)
+}
+
+/// A whole picture with the elements `out`.
+pub(crate) fn document(width: usize, height: usize, out: &str) -> String {
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\">\n\
          <style>{STYLE}</style>\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n{out}</svg>\n"
@@ -108,13 +112,15 @@ impl Picture {
         self.bars_x + self.moments.range(..moment.position).count() * MOMENT
     }
 
-    fn heading(&mut self, violation: &Violation) {
+    fn heading(&mut self, violation: &NoOrder) {
         let key = violation.key.as_ref().map(|key| format!(" on the key {key}")).unwrap_or_default();
         let fitting = (self.width - 2 * MARGIN) / CHARACTER;
         let title = format!("No order of the operations{key} explains the red one");
-        let states = format!("The states in which it was tried: {}", violation.states);
+        let witness = if violation.witness.is_some() { " the grey one" } else { "" };
+        let mut reason = format!("{}{witness}", violation.reason);
+        reason[..1].make_ascii_uppercase();
         self.text("title", MARGIN, 28, &shortened(&title, fitting * 7 / 8));
-        self.text("", MARGIN, 50, &shortened(&states, fitting));
+        self.text("", MARGIN, 50, &shortened(&reason, fitting));
 
         self.text("note", MARGIN, TOP - 10, "client");
         self.text("note", self.operations_x, TOP - 10, "operation → answer");

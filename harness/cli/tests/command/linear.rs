@@ -28,11 +28,12 @@ fn each_verdict_and_each_mistake_has_its_exit_code() {
     folder.write("zero.txt", "0 :invoke :read nil\n0 :ok :read 0\n");
     folder.write("open.txt", "0 :invoke :write 1\n");
     folder.write("cut.edn", "{:process 0, :type :invoke, :f :read}\n{:process 0");
-    let writes = (1..=12).map(|process| format!("{process} :invoke :enqueue {process}\n"));
-    let done = (1..=12).map(|process| format!("{process} :ok :enqueue {process}\n"));
+    let writes = (1..=12).map(|process| format!("{process} :invoke :write {process}\n"));
+    let done = (1..=12).map(|process| format!("{process} :ok :write {process}\n"));
     folder.write(
         "hard.txt",
-        writes.chain(done).collect::<String>() + "0 :invoke :dequeue nil\n0 :ok :dequeue 0",
+        writes.chain(done).collect::<String>()
+            + "0 :invoke :read nil\n0 :ok :read 1\n0 :invoke :read nil\n0 :ok :read 2",
     );
 
     for (line, code, text) in [

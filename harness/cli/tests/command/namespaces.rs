@@ -222,7 +222,7 @@ history = "jepsen"
 fn the_histories_of_several_programs_are_checked_as_one() {
     let history = kept(&passes(&write_and_read(1)), "history-jepsen.edn");
     assert!(String::from_utf8_lossy(&history).contains(":process 1, :type :ok, :f :read, :value 1"));
-    fails(&write_and_read(2), &["the history violates `jepsen`", "reader: Read"]);
+    fails(&write_and_read(2), &["the history violates `jepsen`", "reader: read"]);
 }
 
 #[test]

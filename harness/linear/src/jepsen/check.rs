@@ -1,86 +1,20 @@
-//! From Jepsen's entries to the operations of a built-in model, and their verdict.
+//! The verdict on a log: its model is chosen, and a violation is told in the log's own values.
 
 use std::collections::BTreeMap;
 
 use regatta_text::diagnostic::Problem;
+use regatta_text::name_text;
 
 use super::edn::Value;
-use super::log::{Entry, Kind, Log};
-use crate::check::{STEPS_MAX, Verdict, check_within};
-use crate::history::{History, Stamp};
-use crate::model::Model;
-use crate::models::{KeyValue, KeyValueInput, Keyed, Queue, QueueInput, Register, RegisterInput, Reply};
-
-/// A built-in model.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ModelName {
-    /// [`Register`]: `:read`, `:write` and `:cas`.
-    Register,
-    /// [`KeyValue`]: `:get`, `:put` and `:append`.
-    KeyValue,
-    /// [`Queue`]: `:enqueue` and `:dequeue`.
-    Queue,
-}
-
-/// How a [`Log`] is checked.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Options {
-    /// The model. By default it is the one that has the first operation.
-    pub model: Option<ModelName>,
-    /// What a register holds at first; by default `nil`. Another value is an error with another model.
-    pub initial: Value,
-    /// Whether each `:value` is `[key value]`, as `jepsen.independent` writes it. Otherwise a key is in `:key`, if there is one.
-    pub independent: bool,
-    /// Whether each `:cas` that fails without an `:error` or `:exception` has seen another value than it expected. Jepsen
-    /// does not promise that.
-    pub strict_cas: bool,
-    /// The bound of [`check_within`].
-    pub steps_max: u64,
-}
-
-impl ModelName {
-    /// All of them.
-    pub const ALL: &[Self] = &[Self::Register, Self::KeyValue, Self::Queue];
-
-    /// Its name on the command line.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Register => "cas-register",
-            Self::KeyValue => "kv",
-            Self::Queue => "queue",
-        }
-    }
-
-    /// The model that has the operation with this name.
-    pub(super) fn with_function(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|model| model.functions().contains(&name))
-    }
-
-    const fn functions(self) -> &'static [&'static str] {
-        match self {
-            Self::Register => &["read", "write", "cas"],
-            Self::KeyValue => &["get", "put", "append"],
-            Self::Queue => &["enqueue", "dequeue"],
-        }
-    }
-
-    fn describe(self) -> String {
-        format!("`{}` has :{}", self.name(), self.functions().join(", :"))
-    }
-
-    fn lacks(self, entry: &Entry) -> Problem {
-        entry.problem(format!("the model has no operation `{}`", entry.f)).help(self.describe())
-    }
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self { model: None, initial: Value::Nil, independent: false, strict_cas: false, steps_max: STEPS_MAX }
-    }
-}
+use super::log::{Kind, Log};
+use super::operations::{Event, events, history};
+use super::options::{ModelName, Options};
+use super::written::{Notation, Written};
+use crate::anomaly::Anomalies;
+use crate::check::{Verdict, check_worded};
+use crate::history::{History, Operation};
+use crate::violation::{Explanation, Wording, short};
+use crate::{Bank, Counter, KeyValue, Keyed, ListAppend, Model, Property, Queue, Register, Reply, Set};
 
 impl Log {
     /// Checks the operations of the clients against a built-in model.
@@ -89,173 +23,151 @@ impl Log {
     /// fails with `:mismatch true` has also seen another value than it expected.
     ///
     /// # Errors
-    /// The first entry that does not fit the model, or the entries before it; a first value for a model that has none.
+    /// The first entry that does not fit the model, or the entries before it; an option that the model does not have.
     pub fn check(&self, options: &Options) -> Result<Verdict, Problem> {
-        let mut entries: Vec<Entry> = self.of_clients().cloned().collect();
-        if options.independent {
-            entries.iter_mut().try_for_each(move_key)?;
-        }
-        if options.strict_cas {
-            entries.iter_mut().for_each(|entry| entry.is_mismatch |= entry.error.is_none());
-        }
-        quote_mixed_keys(&mut entries);
-        let model = match (options.model, entries.first()) {
-            (Some(model), _) => model,
-            (None, Some(first)) => model_of(first)?,
-            (None, None) => ModelName::Register,
-        };
-
-        if model != ModelName::Register && options.initial != Value::Nil {
-            let span = entries.first().map_or(0..0, |first| first.span.clone());
-            let problem = Problem::new(span, format!("the model `{}` has no first value", model.name()));
-            return Err(problem.help("`--initial` is for a register: leave it out"));
-        }
+        let events = &events(self, options)?[..];
+        let model = model_of(events, options)?;
+        options.check_for(model, events.first().map_or(0..0, |first| first.entry.span.clone()))?;
 
         let steps_max = options.steps_max;
         match model {
             ModelName::Register => {
-                let register = options.initial.present().map_or_else(Register::default, Register::new);
-                check_each_key(register, &entries, register_input, steps_max)
+                let notation = events.first().map_or(Notation::Edn, |first| first.value.notation);
+                let nil = Written { value: &Value::Nil, notation };
+                let register =
+                    nil.with(&options.initial).present().map_or_else(Register::default, Register::new);
+                search_each_key(
+                    register,
+                    events,
+                    Event::register_input,
+                    &|it| short(&it.unwrap_or(nil)),
+                    steps_max,
+                )
             }
-            ModelName::Queue => check_each_key(Queue::default(), &entries, queue_input, steps_max),
+            ModelName::Queue => {
+                search_each_key(Queue::default(), events, Event::queue_input, &short, steps_max)
+            }
             ModelName::KeyValue => {
-                let history = history(&entries, key_value_input, Value::text)?;
-                Ok(check_within(&KeyValue, &history, steps_max))
+                let history =
+                    history(events, Event::key_value_input, |end| end.reply(|it| Ok(it.value.value.text())))?;
+                Ok(search(&KeyValue, &history, events, &short, steps_max))
+            }
+            ModelName::Set => {
+                judge_each_key(events, Event::set_input, Event::elements, |it| Set::default().judge(it))
+            }
+            ModelName::Counter => {
+                let counter =
+                    Counter::new(if let Value::Integer(initial) = options.initial { initial } else { 0 });
+                judge_each_key(events, Event::counter_input, Event::count, |it| counter.judge(it))
+            }
+            ModelName::Bank => {
+                let bank = options.total.map_or_else(Bank::default, Bank::new).overdraft(options.overdraft);
+                judge_each_key(events, Event::bank_input, Event::balances, |it| bank.judge_answers(it))
+            }
+            ModelName::ListAppend => {
+                let history = history(events, Event::steps, Event::steps)?;
+                Ok(ListAppend::new(options.isolation.unwrap_or_default()).judge(&history))
             }
         }
     }
-}
 
-fn move_key(entry: &mut Entry) -> Result<(), Problem> {
-    match entry.value.pair().cloned() {
-        Some([key, value]) => {
-            entry.key = Some(key);
-            entry.value = value;
-        }
-        None if matches!(entry.kind, Kind::Fail | Kind::Info) => {}
-        None => return Err(entry.problem("with independent keys, a value is `[key value]`")),
-    }
-    Ok(())
-}
-
-/// A model knows a key by its text. Unless all keys are strings, that is their EDN, so that `1` and `"1"` stay apart.
-fn quote_mixed_keys(entries: &mut [Entry]) {
-    if entries.iter().any(|entry| !matches!(entry.key, None | Some(Value::Text(_)))) {
-        for key in entries.iter_mut().filter_map(|entry| entry.key.as_mut()) {
-            *key = Value::Text(key.to_string().into());
-        }
+    /// The model that [`check`](Self::check) uses.
+    ///
+    /// # Errors
+    /// No model has the first operation, or an entry lacks its independent key.
+    pub fn model(&self, options: &Options) -> Result<ModelName, Problem> {
+        model_of(&events(self, options)?, options)
     }
 }
 
-fn model_of(entry: &Entry) -> Result<ModelName, Problem> {
-    entry.f.name().and_then(ModelName::with_function).ok_or_else(|| {
-        let all: Vec<String> = ModelName::ALL.iter().map(|model| model.describe()).collect();
-        entry.problem(format!("no built-in model has the operation `{}`", entry.f)).help(all.join("; "))
-    })
+fn model_of(events: &[Event<'_>], options: &Options) -> Result<ModelName, Problem> {
+    if let Some(model) = options.model.or_else(|| options.implied_model()) {
+        return Ok(model);
+    }
+    let Some(first) = events.first() else { return Ok(ModelName::Register) };
+
+    // Several models have `:read`, and two have `:add`.
+    let is_count = |it: &Event<'_>| it.is_read() && matches!(it.value.value, Value::Integer(_));
+    match events.iter().map(|it| it.function()).find(|function| *function != "read") {
+        Some("add") if options.initial != Value::Nil || events.iter().any(is_count) => Ok(ModelName::Counter),
+        Some("add") => Ok(ModelName::Set),
+        Some("transfer") => Ok(ModelName::Bank),
+        _ => ModelName::with_function(first.function()).ok_or_else(|| {
+            let all: Vec<String> = ModelName::ALL.iter().map(|model| model.describe()).collect();
+            let message = format!("no built-in model has the operation `{}`", first.entry.f);
+            first.entry.problem(message).help(all.join("; "))
+        }),
+    }
 }
 
-fn check_each_key<M: Model<Output = Reply<Value>>>(
+fn search_each_key<'a, M: Model<Output = Reply<Written<'a>>>>(
     model: M,
-    entries: &[Entry],
-    input: fn(&Entry) -> Result<M::Input, Problem>,
+    events: &[Event<'a>],
+    input: fn(Event<'a>) -> Result<M::Input, Problem>,
+    state: &dyn Fn(&M::State) -> String,
     steps_max: u64,
 ) -> Result<Verdict, Problem> {
-    if entries.iter().all(|entry| entry.key.is_none()) {
-        return Ok(check_within(&model, &history(entries, input, Value::clone)?, steps_max));
+    let output = |end: Event<'a>| end.reply(|read| Ok(read.value));
+    if events.iter().all(|event| event.key.is_none()) {
+        return Ok(search(&model, &history(events, input, output)?, events, state, steps_max));
     }
-    let history = history(entries, |entry| Ok((key(entry)?, input(entry)?)), Value::clone)?;
-    Ok(check_within(&Keyed(model), &history, steps_max))
+    let history = history(events, |event| Ok((event.key()?, input(event)?)), output)?;
+    Ok(search(&Keyed(model), &history, events, state, steps_max))
 }
 
-/// Pairs each invocation with the next entry of its process.
-fn history<I, T>(
-    entries: &[Entry],
-    input: impl Fn(&Entry) -> Result<I, Problem>,
-    value: impl Fn(&Value) -> T,
-) -> Result<History<I, Reply<T>>, Problem> {
-    let mut history = History::new();
-    let mut open = BTreeMap::new();
-    for entry in entries {
-        let Entry { process, f, .. } = entry;
-        history.at(entry.origin.as_ref().map_or(Stamp::Line(entry.line), |(_, at)| Stamp::Time(*at)));
-        if entry.kind == Kind::Invoke {
-            let client = entry.origin.as_ref().map(|(client, _)| client.to_string());
-            let operation =
-                history.invoke(client.unwrap_or_else(|| format!("process {process}")), input(entry)?);
-            if let Some((_, earlier)) = open.insert(process, (operation, entry)) {
-                let message =
-                    format!("process {process} has not ended its operation of line {}", earlier.line);
-                return Err(entry.problem(message).help("end that one with :ok, :fail or :info"));
-            }
-            continue;
-        }
-
-        let Some((operation, invocation)) = open.remove(process) else {
-            return Err(entry.problem(format!("process {process} ends an operation that it has not invoked")));
+fn search<M: Model>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    events: &[Event<'_>],
+    state: &dyn Fn(&M::State) -> String,
+    steps_max: u64,
+) -> Verdict {
+    let operation = |operation: &Operation<M::Input, M::Output>| {
+        // Positions count from 1.
+        let start = events[operation.invoked.position - 1];
+        let argument = if start.is_read() { String::new() } else { format!(" {}", short(&start.value)) };
+        let answer = match operation.answer().map(|(moment, _)| events[moment.position - 1]) {
+            None => "?".to_owned(),
+            Some(end) if end.is_read() => short(&end.value),
+            Some(end) if end.entry.kind == Kind::Fail => "mismatch".to_owned(),
+            Some(_) => "ok".to_owned(),
         };
-        if invocation.f != *f {
-            let message = format!(
-                "process {process} ends `{f}`, but invoked `{}` in line {}",
-                invocation.f, invocation.line
-            );
-            return Err(entry.problem(message));
+        format!("{}{argument} → {answer}", start.function())
+    };
+    check_worded(model, history, steps_max, &Wording { operation: &operation, state })
+}
+
+/// Reports the anomalies of all keys. Without any, one key with evidence is enough for a pass.
+fn judge_each_key<'a, I, T>(
+    events: &[Event<'a>],
+    input: fn(Event<'a>) -> Result<I, Problem>,
+    read: fn(Event<'a>) -> Result<T, Problem>,
+    judge: impl Fn(&History<I, Reply<T>>) -> Verdict,
+) -> Result<Verdict, Problem> {
+    let judge = |events: &[Event<'a>]| history(events, input, |end| end.reply(read)).map(|it| judge(&it));
+    if events.iter().all(|event| event.key.is_none()) {
+        return judge(events);
+    }
+
+    // An end need not repeat the key of its invocation.
+    let mut keys: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for Operation { input: key, invoked, ended, .. } in history(events, Event::key, |_| Ok(()))?.operations {
+        let moments = [invoked].into_iter().chain(ended.map(|(moment, _)| moment));
+        keys.entry(key).or_default().extend(moments.map(|moment| moment.position - 1));
+    }
+
+    let mut found = Anomalies::default();
+    let mut best = None;
+    for (key, mut indices) in keys {
+        indices.sort_unstable();
+        match judge(&indices.iter().map(|index| events[*index]).collect::<Vec<_>>())? {
+            Verdict::Violation(violation) => match violation.0 {
+                Explanation::Anomalies(anomalies) => found.merge(&name_text(key), anomalies),
+                Explanation::NoOrder(_) => unreachable!("these checks do not search"),
+            },
+            Verdict::Unknown(_) if best.is_some() => {}
+            verdict => best = Some(verdict),
         }
-
-        let reason = || entry.error.as_ref().unwrap_or(&entry.value).text();
-        match (entry.kind, f.name()) {
-            (Kind::Ok, Some("read" | "get" | "dequeue")) => {
-                history.answer(operation, entry.value.present().as_ref().map(&value).into());
-            }
-            (Kind::Ok, _) => history.answer(operation, Reply::Done),
-            // Early releases of Jepsen put the error in the place of the value.
-            (Kind::Fail, Some("cas")) if entry.is_mismatch && entry.value == invocation.value => {
-                history.answer(operation, Reply::Mismatch);
-            }
-            (Kind::Fail, _) => history.fail(operation, reason()),
-            _ => history.give_up(operation, reason()),
-        }
     }
-    Ok(history)
-}
-
-fn register_input(entry: &Entry) -> Result<RegisterInput<Value>, Problem> {
-    match entry.f.name() {
-        Some("read") if entry.value.pair().is_some_and(|[_, value]| *value == Value::Nil) => Err(entry
-            .problem("this read has a key in its value")
-            .help("check it with independent keys: `--independent`")),
-        Some("read") => Ok(RegisterInput::Read),
-        Some("write") => Ok(RegisterInput::Write(written(entry, &entry.value)?)),
-        Some("cas") => {
-            let [from, to] =
-                entry.value.pair().ok_or_else(|| entry.problem("the value of a `:cas` is `[from to]`"))?;
-            Ok(RegisterInput::Cas(from.present(), written(entry, to)?))
-        }
-        _ => Err(ModelName::Register.lacks(entry)),
-    }
-}
-
-fn queue_input(entry: &Entry) -> Result<QueueInput<Value>, Problem> {
-    match entry.f.name() {
-        Some("enqueue") => Ok(QueueInput::Enqueue(written(entry, &entry.value)?)),
-        Some("dequeue") => Ok(QueueInput::Dequeue),
-        _ => Err(ModelName::Queue.lacks(entry)),
-    }
-}
-
-fn key_value_input(entry: &Entry) -> Result<KeyValueInput, Problem> {
-    let value = || written(entry, &entry.value).map(|value| value.text());
-    match entry.f.name() {
-        Some("get") => Ok(KeyValueInput::Get { key: key(entry)? }),
-        Some("put") => Ok(KeyValueInput::Put { key: key(entry)?, value: value()? }),
-        Some("append") => Ok(KeyValueInput::Append { key: key(entry)?, value: value()? }),
-        _ => Err(ModelName::KeyValue.lacks(entry)),
-    }
-}
-
-fn key(entry: &Entry) -> Result<String, Problem> {
-    entry.key.as_ref().map(Value::text).ok_or_else(|| entry.problem("this operation has no `:key`"))
-}
-
-fn written(entry: &Entry, value: &Value) -> Result<Value, Problem> {
-    value.present().ok_or_else(|| entry.problem("`nil` stands for no value, and cannot be written"))
+    Ok(found.violation().or(best).expect("there is a key"))
 }

@@ -3,12 +3,21 @@
 use std::fmt::{self, Write as _};
 use std::ops::Range;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use regatta_text::diagnostic::Problem;
 
 /// How deep collections may be nested.
-const DEPTH_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = 100;
+
+/// Keywords that a long history has millions of times. Each is allocated once.
+static COMMON: LazyLock<[Arc<str>; 13]> = LazyLock::new(|| {
+    [
+        ":r", ":append", ":process", ":type", ":f", ":value", ":index", ":time", ":invoke", ":ok", ":txn",
+        ":read", ":write",
+    ]
+    .map(Arc::from)
+});
 
 /// An EDN value. It is read with [`str::parse`], and displayed as EDN.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,7 +49,31 @@ impl Value {
     /// The keyword with this name. Characters that a keyword cannot have become `-`.
     pub(super) fn keyword(name: &str) -> Self {
         let name = name.replace(|char: char| !char.is_alphanumeric() && !"_?!*+./".contains(char), "-");
-        Self::Word(format!(":{name}").into())
+        Self::word(&[":", &name].concat())
+    }
+
+    fn word(word: &str) -> Self {
+        Self::Word(COMMON.iter().find(|common| ***common == *word).map_or_else(|| word.into(), Arc::clone))
+    }
+
+    /// The keyword for a string, which stands for it in JSON. Any other value stays.
+    pub(super) fn to_keyword(&self) -> Self {
+        match self {
+            Self::Text(name) => Self::keyword(name),
+            other => other.clone(),
+        }
+    }
+
+    /// The value that this JSON text has in a history. `None` if it is not JSON.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_json(text: &str) -> Option<Self> {
+        let mut read = None;
+        let keep = |value: &Self, _| {
+            read = Some(value.clone());
+            Ok(())
+        };
+        super::json::read(&format!("[{text}]"), keep).ok().and(read)
     }
 
     /// The name of a keyword.
@@ -226,7 +259,7 @@ impl<'a> Reader<'a> {
                 "nil" => Value::Nil,
                 word => {
                     let number = word.strip_suffix('N').unwrap_or(word).parse();
-                    number.map_or_else(|_| Value::Word(word.into()), Value::Integer)
+                    number.map_or_else(|_| Value::word(word), Value::Integer)
                 }
             }),
         }
@@ -247,7 +280,9 @@ impl<'a> Reader<'a> {
         let rest = self.rest();
         // A character such as `\(` may be one that ends other words.
         let mut characters = rest.char_indices().skip(if rest.starts_with('\\') { 2 } else { 1 });
-        let end = characters.find(|(_, char)| is_blank(*char) || "()[]{}\";".contains(*char));
+        let end = characters.find(|(_, char)| {
+            is_blank(*char) || matches!(char, '(' | ')' | '[' | ']' | '{' | '}' | '"' | ';')
+        });
         let word = &rest[..end.map_or(rest.len(), |(end, _)| end)];
         self.at += word.len();
         word
@@ -294,5 +329,9 @@ fn unescaped(mut characters: impl Iterator<Item = char>) -> Option<char> {
 }
 
 fn is_blank(char: char) -> bool {
-    regatta_text::copied::is_blank(char) || char == ','
+    match char {
+        ' ' | ',' => true,
+        '!'..='~' => false,
+        _ => regatta_text::copied::is_blank(char),
+    }
 }

@@ -8,8 +8,9 @@ use serde_json::Value as Json;
 use super::edn::Value;
 use super::log::{Entry, Kind, Log};
 use crate::history::{End, History, Moment, Stamp};
-use crate::model::Model;
 use crate::models::Reply;
+use crate::properties::Property;
+use crate::transactions::Step;
 
 impl Log {
     /// A history in Jepsen's terms. That of a built-in model has the same verdict when it is read and checked again.
@@ -21,7 +22,7 @@ impl Log {
     /// An input or output cannot be written as JSON.
     pub fn of<M>(model: &M, history: &History<M::Input, M::Output>) -> Result<Self, serde_json::Error>
     where
-        M: Model<Input: Serialize, Output: Serialize>,
+        M: Property<Input: Serialize, Output: Serialize>,
     {
         let mut entries = Vec::new();
         let mut processes = Processes::default();
@@ -31,8 +32,11 @@ impl Log {
                 _ => None,
             };
             let process = processes.next(&operation.client, operation.invoked.position, frees_process);
-            let invocation =
-                invocation(process, model.key(&operation.input), serde_json::to_value(&operation.input)?);
+            let invocation = invocation(
+                process,
+                model.exported_key(&operation.input),
+                serde_json::to_value(&operation.input)?,
+            );
 
             if let Some((moment, end)) = &operation.ended {
                 let without_answer = |kind, reason: &str| Entry {
@@ -83,6 +87,10 @@ impl<'a> Processes<'a> {
 }
 
 fn invocation(process: Value, key: Option<String>, input: Json) -> Entry {
+    if let Some(steps) = steps(&input, Kind::Invoke).filter(|_| key.is_none()) {
+        return Entry::new(process, Kind::Invoke, Value::keyword("txn"), steps);
+    }
+
     let is_key = |json: &Json| key.is_some() && json.as_str() == key.as_deref();
     // The input of a `Keyed` model.
     let input = match &input {
@@ -114,9 +122,22 @@ fn answer(invocation: &Entry, output: &Json) -> Entry {
         Ok(Reply::Empty) => (Kind::Ok, Value::Nil),
         Ok(Reply::Done) => (Kind::Ok, invocation.value.clone()),
         Ok(Reply::Mismatch) => (Kind::Fail, invocation.value.clone()),
-        Err(_) => (Kind::Ok, edn(output)),
+        Err(_) => (Kind::Ok, steps(output, Kind::Ok).unwrap_or_else(|| edn(output))),
     };
     Entry { kind, value, is_mismatch: kind == Kind::Fail, ..invocation.clone() }
+}
+
+/// The steps of a transaction as Elle has them; `None` for any other input or output.
+fn steps(json: &Json, kind: Kind) -> Option<Value> {
+    let steps = json.as_array().filter(|steps| !steps.is_empty())?.iter().map(|step| {
+        let (name, key, value) = match Step::<Json, Json>::deserialize(step).ok()? {
+            Step::Append(key, element) => ("append", key, element),
+            Step::Read(key, _) if kind == Kind::Invoke => ("r", key, Json::Null),
+            Step::Read(key, elements) => ("r", key, Json::Array(elements)),
+        };
+        Some(Value::List([Value::keyword(name), edn(&key), edn(&value)].into()))
+    });
+    steps.collect::<Option<_>>().map(Value::List)
 }
 
 fn time(moment: Moment) -> Option<Value> {

@@ -1,4 +1,4 @@
-//! The entries of a history as Jepsen has them, whatever their model: read from its three layouts, and written as EDN.
+//! The entries of a history as Jepsen has them, whatever their model: read from its three layouts or JSON, and written as EDN.
 //!
 //! A `:process` that is neither an integer nor `:nemesis` is an error, except in an `:info` entry, which is ignored.
 //! A line that seems to have a client's operation is read or is an error: skipping it could hide a violation.
@@ -13,10 +13,14 @@ use std::time::Duration;
 
 use regatta_text::diagnostic::{Lines, Problem};
 
-use super::check::ModelName;
 use super::edn::{Reader, Value};
+use super::json;
+use super::options::ModelName;
+use super::written::Notation;
 
 const EXAMPLE: &str = "an operation looks like {:process 0, :type :invoke, :f :write, :value 3}";
+const JSON_EXAMPLE: &str =
+    r#"an operation looks like {"process": 0, "type": "invoke", "f": "write", "value": 3}"#;
 
 /// A history in Jepsen's terms. It is displayed as EDN, one operation a line.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +42,7 @@ pub(super) struct Entry {
     pub(super) error: Option<Value>,
     /// Whether a `:cas` that fails has seen another value than it expected.
     pub(super) is_mismatch: bool,
+    pub(super) notation: Notation,
     /// Its bytes in the text that it was read from.
     pub(super) span: Range<usize>,
     pub(super) line: usize,
@@ -63,12 +68,21 @@ impl Log {
     /// Reads EDN maps, one after the other or in one vector, as in `history.edn`. Also reads lines of the form
     /// `0 :invoke :write 3`, as in `history.txt` or among the other lines of `jepsen.log`.
     ///
+    /// JSON objects can stand for the maps, with strings in place of keywords.
+    ///
     /// # Errors
     /// The first mistake in the text.
     pub fn read(text: &str) -> Result<Self, Problem> {
         let mut reader = Reader::new(text, 0..text.len());
         let is_edn = matches!(reader.peek(), Some('{' | '[' | '(' | '#'));
-        let mut entries = if is_edn { read_maps(reader)? } else { read_lines(text)? };
+        let mut entries = if json::is_json(text) {
+            // A map of EDN can begin with a string too.
+            read_objects(text).or_else(|problem| read_maps(reader).map_err(|_| problem))?
+        } else if is_edn {
+            read_maps(reader)?
+        } else {
+            read_lines(text)?
+        };
         if entries.is_empty() {
             return Err(Problem::new(0..0, "this is not a history: it has no operation").help(EXAMPLE));
         }
@@ -155,6 +169,7 @@ impl Entry {
             time: None,
             error: None,
             is_mismatch: false,
+            notation: Notation::Edn,
             span: 0..0,
             line: 0,
             origin: None,
@@ -162,17 +177,26 @@ impl Entry {
     }
 
     pub(super) fn problem(&self, message: impl Into<String>) -> Problem {
-        Problem::new(self.span.clone(), message)
+        // An appended entry has no text to point at.
+        let place = self.origin.as_ref().map(|(client, _)| format!("line {}, from `{client}`: ", self.line));
+        Problem::new(self.span.clone(), place.unwrap_or_default() + &message.into())
     }
 
-    fn from_map(map: &Value, span: Range<usize>) -> Result<Self, Problem> {
+    fn from_map(map: &Value, span: Range<usize>, notation: Notation) -> Result<Self, Problem> {
+        let is_json = notation == Notation::Json;
+        let (example, colon) = if is_json { (JSON_EXAMPLE, "") } else { (EXAMPLE, ":") };
         let problem = |message: String| Problem::new(span.clone(), message);
         let Value::Map(pairs) = map else {
-            return Err(problem("expected an operation".to_owned()).help(EXAMPLE));
+            return Err(problem("expected an operation".to_owned()).help(example));
         };
-        let field = |name: &str| pairs.iter().find(|(key, _)| key.name() == Some(name))?.1.present();
+        let is_named = |key: &Value, name: &str| match key {
+            Value::Text(text) => is_json && **text == *name,
+            other => other.name() == Some(name),
+        };
+        let field = |name: &str| pairs.iter().find(|(key, _)| is_named(key, name))?.1.present();
         let required = |name| {
-            field(name).ok_or_else(|| problem(format!("this operation has no `:{name}`")).help(EXAMPLE))
+            let value = field(name).map(|value| if is_json { value.to_keyword() } else { value });
+            value.ok_or_else(|| problem(format!("this operation has no `{colon}{name}`")).help(example))
         };
 
         let kind = required("type")?;
@@ -185,15 +209,31 @@ impl Entry {
             let help = "give each client an integer; only `:nemesis` is left out of the check";
             return Err(problem(format!("the process `{process}` is no number of a client")).help(help));
         }
+
+        let mut value = field("value").unwrap_or(Value::Nil);
+        let f = match &value {
+            // Elle does not read the `:f` of a transaction, so its histories may lack one.
+            Value::List(steps) if matches!(steps.first(), Some(Value::List(_))) && field("f").is_none() => {
+                Value::keyword("txn")
+            }
+            _ => required("f")?,
+        };
+        if is_json
+            && f.name() == Some("txn")
+            && let Value::List(steps) = &value
+        {
+            value = Value::List(steps.iter().map(with_keyword).collect());
+        }
         Ok(Self {
             process,
             kind,
-            f: required("f")?,
-            value: field("value").unwrap_or(Value::Nil),
+            f,
+            value,
+            notation,
             key: field("key"),
             time: field("time"),
             error: field("error").or_else(|| field("exception")),
-            is_mismatch: field("mismatch") == Some(Value::Word("true".into())),
+            is_mismatch: matches!(field("mismatch"), Some(Value::Word(word)) if &*word == "true"),
             span,
             line: 0,
             origin: None,
@@ -218,11 +258,25 @@ impl Kind {
     }
 }
 
+/// A step of a transaction in JSON, with a keyword for its name.
+fn with_keyword(step: &Value) -> Value {
+    let Value::List(parts) = step else { return step.clone() };
+    Value::List(parts.iter().take(1).map(Value::to_keyword).chain(parts.iter().skip(1).cloned()).collect())
+}
+
+fn read_objects(text: &str) -> Result<Vec<Entry>, Problem> {
+    let mut entries = Vec::new();
+    json::read(text, |map, span| {
+        Entry::from_map(map, span, Notation::Json).map(|entry| entries.push(entry))
+    })?;
+    Ok(entries)
+}
+
 fn read_maps(mut reader: Reader<'_>) -> Result<Vec<Entry>, Problem> {
     let mut entries = Vec::new();
     let mut read_one = |reader: &mut Reader<'_>| {
         let (map, span) = reader.value()?;
-        Entry::from_map(&map, span).map(|entry| entries.push(entry))
+        Entry::from_map(&map, span, Notation::Edn).map(|entry| entries.push(entry))
     };
 
     for (open, close) in [('[', ']'), ('(', ')')] {
@@ -303,5 +357,5 @@ fn read_line(text: &str, span: Range<usize>) -> Result<Entry, Problem> {
     if !error.is_empty() {
         fields.push((Value::keyword("error"), error.parse().unwrap_or_else(|_| Value::Text(error.into()))));
     }
-    Entry::from_map(&Value::map(fields), span)
+    Entry::from_map(&Value::map(fields), span, Notation::Edn)
 }

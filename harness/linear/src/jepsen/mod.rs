@@ -1,4 +1,4 @@
-//! Jepsen's history format: EDN maps such as `{:process 0, :type :invoke, :f :write, :value 3}`.
+//! Jepsen's history format: EDN maps such as `{:process 0, :type :invoke, :f :write, :value 3}`, or the same in JSON.
 //!
 //! ```
 //! use regatta_linear::Verdict;
@@ -20,10 +20,14 @@
 mod check;
 mod edn;
 mod export;
+mod json;
 mod log;
+mod operations;
+mod options;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod written;
 
-pub use check::{ModelName, Options};
 pub use edn::Value;
 pub use log::{Kind, Log};
+pub use options::{ModelName, Options};

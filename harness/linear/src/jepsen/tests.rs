@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{Log, Options, Value};
 use crate::search_tests::{decided, histories, key_value_operation, queue_operation, register_operation};
-use crate::{History, KeyValue, Keyed, Model, Queue, Register, check, from_fn};
+use crate::{History, KeyValue, Keyed, Model, Queue, Register, Verdict, check, from_fn};
 
 fn verdict_with(text: &str, options: &Options) -> Result<Option<bool>, String> {
     let verdict = Log::read(text).and_then(|log| log.check(options));
@@ -17,6 +17,36 @@ fn verdict_with(text: &str, options: &Options) -> Result<Option<bool>, String> {
 
 fn verdict(text: &str) -> Result<Option<bool>, String> {
     verdict_with(text, &Options::default())
+}
+
+/// The verdict on a history in words. `|` separates lines too.
+pub(crate) fn report(text: &str, options: &Options) -> String {
+    match Log::read(&text.replace('|', "\n")).and_then(|log| log.check(options)) {
+        Ok(Verdict::Linearizable) => "holds".to_owned(),
+        Ok(Verdict::Violation(violation)) => format!("{violation:#}"),
+        Ok(Verdict::Unknown(why)) => why.to_string(),
+        Err(problem) => problem.message,
+    }
+}
+
+#[test]
+fn json_is_read_and_its_values_are_shown_as_they_were_written() {
+    let value = r#"{"a b": [1.50, null, true], "n": 18446744073709551617}"#;
+    let lines = |read: &str| {
+        let line = |(kind, f, value)| format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#);
+        [("invoke", "write", value), ("ok", "write", value), ("invoke", "read", "null"), ("ok", "read", read)]
+            .map(line)
+    };
+    assert_eq!(verdict(&lines(value).join("\r\n")), Ok(Some(true)));
+    assert_eq!(verdict(&format!(" [ {} ]\n", lines(value).join(","))), Ok(Some(true)));
+
+    // As floats, the two long numbers would be equal.
+    let other = value.replace("617", "618");
+    for (read, shown) in [(&*other, &*other), ("null", "null"), (r#""\ud83d\ude00\/""#, "\"😀/\"")] {
+        let text = report(&lines(read).join("\n"), &Options::default());
+        assert!(text.contains(&format!("read → {shown}  (line 3 to line 4)")), "{text}");
+        assert!(text.contains(&format!("tried: {value}\n")), "{text}");
+    }
 }
 
 #[test]
@@ -91,7 +121,19 @@ fn a_mistake_is_named_with_its_place() {
             "0 :invoke :read nil\n0 :ok :write 1",
             "f:2:1: process 0 ends `:write`, but invoked `:read` in line 1",
         ),
-        ("0 :invoke :add 1", "f:1:1: no built-in model has the operation `:add`"),
+        ("0 :invoke :pop 1", "f:1:1: no built-in model has the operation `:pop`"),
+        ("0 :invoke :txn [[:r 1 nil] [:w 1 2]]", "f:1:1: step 2 neither appends"),
+        ("0 :invoke :txn 1", "f:1:1: the value of a transaction is a list"),
+        ("0 :invoke :add 0.5\n1 :invoke :read nil\n1 :ok :read 1", "f:1:1: an amount must be an integer"),
+        ("0 :invoke :add 1\n1 :invoke :read nil\n1 :ok :read :a", "f:3:1: a read of a set returns a list"),
+        ("0 :invoke :transfer 1\n1 :invoke :read nil\n1 :ok :read [1]", "f:3:1: a read of a bank"),
+        ("0 :invoke :transfer 1\n1 :invoke :read nil\n1 :ok :read {1 2 1 2}", "f:3:1: this read has an"),
+        (r#"{"process": 0, "f": "read"}"#, "f:1:1: this operation has no `type`"),
+        (r#"{"process": "a", "type": "ok", "f": "read"}"#, "f:1:1: the process `:a` is no number"),
+        ("\n{\"f\": None}", "f:2:7: this is not JSON: expected value"),
+        ("\n{\"f\": [1", "f:2:1: this is not closed"),
+        (r#"{"f": "\ud800"}"#, "f:1:7: this string has half"),
+        (&format!("{{\"f\":{deep}{}}}", "]".repeat(10_000)), "f:1:106: values are nested more"),
         ("0 :invoke :read nil\n1 :invoke :get nil", "f:2:1: the model has no operation `:get`"),
         ("0 :invoke :cas 1", "f:1:1: the value of a `:cas` is `[from to]`"),
         ("0 :invoke :write nil", "f:1:1: `nil` stands for no value"),
@@ -146,6 +188,15 @@ proptest! {
         survives(&Keyed(Register::default()), &keyed)?;
         survives(&KeyValue, &key_value)?;
         survives(&Queue::default(), &queue)?;
+    }
+
+    #[test]
+    fn json_that_is_read_can_be_written_and_read_again(value in r#"(\[|\]|\{"a":|\}|,|"é"|"|\\|-1|0|e5|null| |\n){0,6}"#) {
+        let text = format!(r#"{{"process":0,"type":"invoke","f":"txn","value":{value}}}"#);
+        match Log::read(&text) {
+            Ok(log) => prop_assert_eq!(Log::read(&log.to_string()).unwrap().to_string(), log.to_string()),
+            Err(_) => prop_assert!(serde_json::from_str::<serde_json::Value>(&text).is_err() && verdict(&text).is_err()),
+        }
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! Texts by key.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
+use super::shortcut::{Shortcut, Timed, check_last_writes};
 use super::{Reply, fits, unanswered};
 use crate::model::{Model, Observed};
 
@@ -69,6 +72,40 @@ impl Model for KeyValue {
 
     fn is_read(&self, input: &KeyValueInput, _: Option<&Reply<String>>) -> bool {
         matches!(input, KeyValueInput::Get { .. })
+    }
+
+    /// The last write before a get has put its whole text, or appended an end of it.
+    fn shortcut(&self, operations: &[Timed<'_, KeyValueInput, Reply<String>>]) -> Shortcut {
+        #[derive(PartialEq, Eq, Hash)]
+        enum Write<'a> {
+            Whole(&'a str),
+            End(&'a str),
+        }
+
+        let lengths = operations.iter().filter_map(|it| match it.input {
+            KeyValueInput::Append { value, .. } => Some(value.len()),
+            _ => None,
+        });
+        let lengths: BTreeSet<usize> = lengths.collect();
+
+        check_last_writes(
+            operations,
+            Write::Whole(""),
+            |it| match it.input {
+                KeyValueInput::Get { .. } => None,
+                KeyValueInput::Put { value, .. } => Some(Write::Whole(value)),
+                KeyValueInput::Append { value, .. } => Some(Write::End(value)),
+            },
+            |it| {
+                let text = match it.output {
+                    Some(Reply::Value(text)) => text.as_str(),
+                    Some(Reply::Empty) => "",
+                    _ => return Vec::new(),
+                };
+                let ends = lengths.range(..=text.len()).filter_map(|length| text.get(text.len() - length..));
+                ends.map(Write::End).chain([Write::Whole(text)]).collect()
+            },
+        )
     }
 
     /// Until the next put, every get contains what was written.

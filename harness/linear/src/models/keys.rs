@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use super::{Shortcut, Timed};
 use crate::model::{Model, Observed};
 
 /// The model that [`Model::by_key`] returns. Keys differ if their `Debug` texts do.
@@ -60,6 +61,10 @@ impl<M: Model, K: Debug, F: Fn(&M::Input) -> K> Model for ByKey<M, F> {
     fn size(&self, state: &M::State) -> usize {
         self.model.size(state)
     }
+
+    fn shortcut(&self, operations: &[Timed<'_, M::Input, M::Output>]) -> Shortcut {
+        self.model.shortcut(operations)
+    }
 }
 
 impl<M: Model> Model for Keyed<M> {
@@ -95,6 +100,16 @@ impl<M: Model> Model for Keyed<M> {
 
     fn size(&self, state: &M::State) -> usize {
         self.0.size(state)
+    }
+
+    fn shortcut(&self, operations: &[Timed<'_, Self::Input, M::Output>]) -> Shortcut {
+        let inner = operations.iter().map(|&Timed { input: (_, input), output, invoked, answered }| Timed {
+            input,
+            output,
+            invoked,
+            answered,
+        });
+        self.0.shortcut(&inner.collect::<Vec<_>>())
     }
 }
 

@@ -4,7 +4,11 @@ mod function;
 mod key_value;
 mod keys;
 mod queue;
+mod queue_order;
 mod register;
+mod shortcut;
+#[cfg(test)]
+mod shortcut_tests;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +17,7 @@ pub use key_value::{KeyValue, KeyValueInput};
 pub use keys::{ByKey, Keyed};
 pub use queue::{Queue, QueueInput};
 pub use register::{Register, RegisterInput};
+pub(crate) use shortcut::{Refutation, Shortcut, Timed};
 
 /// An answer of a built-in model.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -8,12 +8,12 @@ use std::marker::PhantomData;
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
-use super::{Reply, fits, unanswered};
+use super::{Reply, Shortcut, Timed, fits, queue_order, unanswered};
 use crate::model::{Model, Observed, hashed_bytes};
 
 /// A queue without a limit, empty at first. Values leave it in the order in which they came.
 ///
-/// Each pair of overlapping enqueues can double the search until one of them is dequeued, so keep the queue short.
+/// A history with distinct values needs no search. With equal values, each pair of overlapping enqueues can double it.
 #[derive(Debug, Clone)]
 pub struct Queue<T>(PhantomData<fn(T)>);
 
@@ -56,6 +56,10 @@ impl<T: Clone + Eq + Hash + Debug> Model for Queue<T> {
                 fits(output, &state.front().into()).then(|| state.iter().skip(1).cloned().collect())
             }
         }
+    }
+
+    fn shortcut(&self, operations: &[Timed<'_, QueueInput<T>, Reply<T>>]) -> Shortcut {
+        queue_order::decide(operations)
     }
 
     /// A value can take more room than it hashes.

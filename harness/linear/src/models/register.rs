@@ -6,6 +6,7 @@ use std::hash::Hash;
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
+use super::shortcut::{Shortcut, Timed, check_last_writes};
 use super::{Reply, fits, unanswered};
 use crate::model::{Model, Observed};
 
@@ -64,6 +65,23 @@ impl<T: Clone + Eq + Hash + Debug> Model for Register<T> {
 
     fn is_read(&self, input: &RegisterInput<T>, output: Option<&Reply<T>>) -> bool {
         matches!(input, RegisterInput::Read) || matches!(output, Some(Reply::Mismatch))
+    }
+
+    fn shortcut(&self, operations: &[Timed<'_, RegisterInput<T>, Reply<T>>]) -> Shortcut {
+        check_last_writes(
+            operations,
+            self.0.as_ref(),
+            |it| match (it.input, it.output) {
+                (RegisterInput::Read, _) | (_, Some(Reply::Mismatch)) => None,
+                (RegisterInput::Write(value) | RegisterInput::Cas(_, value), _) => Some(Some(value)),
+            },
+            |it| match (it.input, it.output?) {
+                (RegisterInput::Read, Reply::Value(value)) => Some(Some(value)),
+                (RegisterInput::Read, Reply::Empty) => Some(None),
+                (RegisterInput::Cas(expected, _), Reply::Done) => Some(expected.as_ref()),
+                _ => None,
+            },
+        )
     }
 
     /// Reads are not all that sees a value: a compare-and-set sees the one that it expects, and a mismatch sees any other.

@@ -1,0 +1,138 @@
+//! The isolation of transactions that append to lists and read them.
+//!
+//! The method is that of Kingsbury and Alvaro ("Elle: inferring isolation anomalies from experimental observations", 2020), and
+//! the anomalies are those of Adya ("Weak consistency", 1999).
+//!
+//! 1. `lists` takes the order of each key's appends from its longest read, and reports the reads that fit no order.
+//! 2. `dependencies` derives which transaction must come before which.
+//! 3. `graph` finds a shortest cycle among the dependencies that a level counts.
+//! 4. `cycle` names and explains it.
+
+#[cfg(test)]
+mod brute_force_tests;
+mod cycle;
+mod dependencies;
+mod graph;
+mod lists;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::marker::PhantomData;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use cycle::Cycle;
+use dependencies::Dependencies;
+use lists::Lists;
+
+use crate::anomaly::Anomalies;
+use crate::check::{Undecided, Verdict};
+use crate::history::History;
+use crate::properties::Property;
+
+/// Transactions on lists with keys of the type `K` and elements of the type `V`. All lists are empty at first.
+///
+/// An operation is the steps of one transaction. Its answer is the same steps, with the lists that were read. Each append to
+/// a key needs an element of its own, except that a failed transaction may be repeated.
+///
+/// ```
+/// use regatta_linear::Step::{Append, Read};
+/// use regatta_linear::{History, Isolation, ListAppend, Property, Verdict};
+///
+/// // Each transaction finds the list empty that the other one appends to.
+/// let mut history = History::new();
+/// for steps in [vec![Read("x", vec![]), Append("y", 1)], vec![Read("y", vec![]), Append("x", 2)]] {
+///     let transaction = history.invoke("ann", steps.clone());
+///     history.answer(transaction, steps);
+/// }
+///
+/// let verdict = ListAppend::new(Isolation::Serializable).judge(&history);
+/// assert!(matches!(verdict, Verdict::Violation(it) if it.to_string().starts_with("write skew")));
+/// ```
+#[derive(Debug, Clone)]
+pub struct ListAppend<K, V> {
+    isolation: Isolation,
+    steps: PhantomData<fn(K, V)>,
+}
+
+/// A part of a transaction of [`ListAppend`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Step<K, V> {
+    /// Adds an element at the end of the list with this key.
+    #[serde(rename = "append")]
+    Append(K, V),
+    /// Reads the whole list with this key. The list counts only in the answer.
+    #[serde(rename = "r")]
+    Read(K, Vec<V>),
+}
+
+/// How far transactions are kept apart. Each level forbids all that the levels before it forbid.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Isolation {
+    /// A transaction sees only its own appends and those of committed transactions.
+    ReadCommitted,
+    /// A transaction reads from one snapshot, and commits only if no list that it appends to has changed since.
+    SnapshotIsolation,
+    /// The transactions seem to run one at a time, in any order.
+    #[default]
+    Serializable,
+    /// In that order, a transaction comes after all that had ended before it began.
+    StrictSerializable,
+}
+
+impl Isolation {
+    /// All of them, the weakest first.
+    pub const ALL: &[Self] =
+        &[Self::ReadCommitted, Self::SnapshotIsolation, Self::Serializable, Self::StrictSerializable];
+
+    /// Its name on the command line and in a scenario file.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ReadCommitted => "read-committed",
+            Self::SnapshotIsolation => "snapshot-isolation",
+            Self::Serializable => "serializable",
+            Self::StrictSerializable => "strict-serializable",
+        }
+    }
+}
+
+impl<K, V> ListAppend<K, V> {
+    /// Transactions that must have this isolation.
+    #[must_use]
+    pub const fn new(isolation: Isolation) -> Self {
+        Self { isolation, steps: PhantomData }
+    }
+}
+
+impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> Property for ListAppend<K, V> {
+    type Input = Vec<Step<K, V>>;
+    type Output = Vec<Step<K, V>>;
+
+    fn judge(&self, history: &History<Self::Input, Self::Output>) -> Verdict {
+        let mut found = Anomalies::default();
+        let lists = match Lists::new(&history.operations, &mut found) {
+            Ok(lists) => lists,
+            Err(unusable) => return Verdict::Unknown(Undecided::Unusable(unusable)),
+        };
+        let mut dependencies = Dependencies::new(&lists);
+        if self.isolation == Isolation::StrictSerializable {
+            dependencies.add_real_time(history);
+        }
+
+        // A correct history needs one graph. Otherwise the weakest level that is violated names the anomaly.
+        let cycle_at =
+            |level: &Isolation| Some(Cycle::new(*level, &dependencies.shortest_cycle(*level)?, &lists));
+        if let Some(cycle) = cycle_at(&self.isolation) {
+            let mut weaker = Isolation::ALL.iter().take_while(|level| **level != self.isolation);
+            found.cycle = weaker.find_map(cycle_at).or(Some(cycle));
+        }
+
+        let has_evidence = lists.reads.iter().any(|read| read.of_others > 0);
+        let if_none = "no transaction has read what another one appended; use fewer keys, and more reads";
+        found.verdict(history, has_evidence, if_none)
+    }
+}

@@ -1,4 +1,4 @@
-//! `regatta linear`: checks a history in Jepsen's format for linearizability.
+//! `regatta linear`: checks a history in Jepsen's format against a built-in model.
 
 use std::path::{Path, PathBuf};
 
@@ -7,27 +7,36 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use regatta_console::arguments::path;
 use regatta_harness::cli::Terminal;
 use regatta_harness::linear::jepsen::{Log, ModelName, Options, Value};
-use regatta_harness::linear::{STEPS_MAX, Verdict};
+use regatta_harness::linear::{Isolation, STEPS_MAX, Verdict};
 use regatta_text::diagnostic::Diagnostics;
 use regatta_text::{Source, exit, files, name_text, plural};
 
 /// The size of the largest history.
-const BYTES_MAX: u64 = 256 << 20;
+const BYTES_MAX: u64 = 1 << 30;
 
-/// Check a history in Jepsen's format for linearizability.
+/// Check a history in Jepsen's format: linearizability, isolation, lost writes.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 linearizable, 1 not linearizable, 2 unknown, 64 wrong command line, 65 unusable file."
+    after_help = "Exit codes: 0 correct, 1 violated, 2 unknown, 64 wrong command line, 65 unusable file."
 )]
 #[command(args = regatta_console::verb::without_suite_options())]
 pub(super) struct LinearArgs {
-    /// The history: EDN maps, or the lines of Jepsen's log.
+    /// The history: EDN maps, JSON objects, or the lines of Jepsen's log.
     #[arg(value_parser = path())]
     file: PathBuf,
-    /// The model [default: the one that has the first operation].
-    #[arg(long, value_parser = model())]
+    /// The model [default: the one that fits the options and the operations].
+    #[arg(long, value_parser = named(ModelName::ALL, ModelName::name))]
     model: Option<ModelName>,
-    /// What a register holds at first.
+    /// The isolation that transactions must have [default: serializable].
+    #[arg(long, value_name = "LEVEL", value_parser = named(Isolation::ALL, Isolation::name))]
+    isolation: Option<Isolation>,
+    /// The sum of a bank's balances [default: that of the first read].
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    total: Option<i64>,
+    /// A bank's balances may be negative.
+    #[arg(long)]
+    overdraft: bool,
+    /// What a register or a counter holds at first.
     #[arg(long, value_name = "EDN", default_value = "nil", allow_negative_numbers = true)]
     initial: Value,
     /// Each value is `[key value]`, and each key is checked by itself.
@@ -39,7 +48,7 @@ pub(super) struct LinearArgs {
     /// Give up on a key after this many steps of the search.
     #[arg(long, value_name = "N", default_value_t = STEPS_MAX)]
     steps: u64,
-    /// Draw a violation as a timeline, in SVG.
+    /// Draw a violation in SVG: a timeline, or a cycle of transactions.
     #[arg(long, value_name = "FILE", value_parser = path(), help_heading = "Reports")]
     timeline: Option<PathBuf>,
     /// Write the history as EDN, one operation a line.
@@ -80,6 +89,14 @@ impl LinearArgs {
                 return Err(Error::Other { code: exit::USAGE, message });
             }
         }
+        if self.file.metadata().is_ok_and(|file| file.len() > BYTES_MAX) {
+            let message = format!(
+                "`{}` has more than the limit of {} GiB; check a shorter history",
+                name_text(&self.file),
+                BYTES_MAX >> 30
+            );
+            return Err(Error::Other { code: exit::BAD_FILE, message });
+        }
         let source = Source::read(&self.file, BYTES_MAX).map_err(|error| {
             let code = if self.file.exists() { exit::BAD_FILE } else { exit::USAGE };
             Error::io(code, "read", &self.file, &error)
@@ -91,16 +108,23 @@ impl LinearArgs {
             write(path, &log.to_string())?;
         }
         let verdict = log.check(&self.options()).map_err(mistake)?;
+        let property = match log.model(&self.options()).map_err(mistake)? {
+            ModelName::ListAppend => self.isolation.unwrap_or_default().name().to_owned(),
+            model @ (ModelName::Set | ModelName::Counter | ModelName::Bank) => {
+                format!("a correct {}", model.name())
+            }
+            _ => "linearizable".to_owned(),
+        };
 
         let subject = format!("{}, {}", name_text(&self.file), plural(log.operations(), "operation"));
         match verdict {
             Verdict::Linearizable => {
-                writeln!(terminal.out, "linearizable: {subject}");
+                writeln!(terminal.out, "{property}: {subject}");
                 Ok(exit::PASS)
             }
             Verdict::Violation(violation) => {
-                writeln!(terminal.out, "not linearizable: {subject}");
-                terminal.out.write_lines(&violation.to_string());
+                writeln!(terminal.out, "not {property}: {subject}");
+                terminal.out.write_lines(&format!("{violation:#}"));
                 if let Some(path) = &self.timeline {
                     write(path, &violation.timeline())?;
                 }
@@ -121,6 +145,9 @@ impl LinearArgs {
         options.independent = self.independent;
         options.strict_cas = self.strict_cas;
         options.steps_max = self.steps;
+        options.isolation = self.isolation;
+        options.total = self.total;
+        options.overdraft = self.overdraft;
         options
     }
 }
@@ -135,9 +162,11 @@ fn write(path: &Path, content: &str) -> Result<(), Error> {
     files::write(path, content).map_err(|error| Error::io(exit::INTERNAL, "write", path, &error))
 }
 
-fn model() -> impl TypedValueParser<Value = ModelName> {
-    let names = PossibleValuesParser::new(ModelName::ALL.iter().map(|model| model.name()));
-    names.try_map(|name| {
-        ModelName::ALL.iter().copied().find(|model| model.name() == name).ok_or("no such model")
-    })
+/// Reads one of `all` by its name.
+fn named<T: Copy + Send + Sync>(
+    all: &'static [T],
+    name: fn(T) -> &'static str,
+) -> impl TypedValueParser<Value = T> {
+    let names = PossibleValuesParser::new(all.iter().copied().map(name));
+    names.try_map(move |given| all.iter().copied().find(|it| name(*it) == given).ok_or("no such name"))
 }

@@ -235,6 +235,7 @@ mod tests {
             until: None,
             despite: None,
             answered: None,
+            printed: crate::model::PrintedModel::default(),
             except: Vec::new(),
         }
     }

@@ -33,7 +33,7 @@ pub(super) fn write(folder: &Path) -> io::Result<()> {
 
 const HEADING: &str = "The files of one run, the most useful first. `regatta replay FOLDER` repeats the run.";
 /// How the name of each file begins, and what it holds.
-const FILES: [(&str, &str); 18] = [
+const FILES: [(&str, &str); 19] = [
     (REPORT, "what went wrong, and the faults, events and lines of the log that lead up to it"),
     (BY_KEY, "each entity with its last state, and all that it handled"),
     (BY_TIME, "what all entities did, in the order of time, among the steps and faults"),
@@ -44,7 +44,8 @@ const FILES: [(&str, &str); 18] = [
     (CALLS, "the last system calls of the programs; `regatta replay --report FOLDER` writes all"),
     (OTHER_CALLS, "those of the second run, which has differed"),
     ("views.txt", "the global names on which nodes disagree"),
-    ("timeline-", "a violation of linearizability, as a timeline"),
+    ("timeline-", "a violation in the clients' operations, as a picture"),
+    ("violation-", "the cases of a violation that the report leaves out"),
     ("history-", "the operations that a check of linearizability saw, in Jepsen's format"),
     ("sequence.svg", "the end of the run as a sequence diagram, with the faults as bands"),
     ("trace.json", "steps, faults and messages, for https://ui.perfetto.dev"),

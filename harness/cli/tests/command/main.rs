@@ -9,6 +9,7 @@ mod check;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod command_faults;
 mod conditions;
+mod consistency;
 mod console;
 mod container;
 mod docker;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use regatta::actor::{AckError, SpawnOptions};
 use regatta::cluster::SpawnError;
 use regatta::{CallError, Context, ExitReason, ParseIdError, SendError, Server, ServerRef};
-use regatta_linear::Model;
+use regatta_linear::Property;
 use regatta_scenario::random::Random;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -55,7 +55,8 @@ impl Behaviours {
     /// Checks that a service is linearizable. Adds the behaviour `name`, a client, and the checker `name` of its operations.
     ///
     /// The client draws an operation with `generate`, waits for `perform`, and starts again. The checker looks for an order of
-    /// all clients' operations in which `model` gives the same answers.
+    /// all clients' operations in which `model` gives the same answers. In place of a model, you can pass another
+    /// [`Property`], such as a set or the isolation of transactions.
     ///
     /// ```
     /// # use regatta::{Context, ExitReason, Next, ReplyTo, Server};
@@ -102,7 +103,7 @@ impl Behaviours {
         generate: impl Fn(&mut Random) -> M::Input + Send + Sync + 'static,
         perform: impl Fn(Client, M::Input) -> F + Send + Sync + 'static,
     ) where
-        M: Model + Send + Sync + 'static,
+        M: Property + Send + Sync + 'static,
         M::Input: Serialize + DeserializeOwned + Send,
         M::Output: Serialize + DeserializeOwned,
         F: Future<Output = Result<M::Output, Failure>> + Send + 'static,

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use regatta_linear::Verdict;
-use regatta_linear::jepsen::{Log, Options};
-use regatta_scenario::model::JEPSEN;
+use regatta_linear::jepsen::{Log, ModelName, Options, Value};
+use regatta_linear::{Isolation, Verdict};
+use regatta_scenario::model::{BuiltInModel, IsolationLevel, JEPSEN, PrintedModel};
 use serde::Deserialize as _;
 
 use super::answers::OPERATIONS_OF;
-use super::checker::History;
+use super::archive::ClientHistory;
 use super::event::EventKind;
 use super::linearizable::{ClientEvent, Linearizability};
 
@@ -17,31 +17,55 @@ use super::linearizable::{ClientEvent, Linearizability};
 pub(crate) struct PrintedOperations;
 
 impl Linearizability for PrintedOperations {
-    fn verdict(&self, history: &History) -> Result<Verdict, String> {
-        log(history)?.check(&Options::default()).map_err(|problem| {
+    fn verdict(&self, history: ClientHistory<'_>, printed: &PrintedModel) -> Result<Verdict, String> {
+        log(history)?.check(&options(printed)?).map_err(|problem| {
             let help = problem.help.map(|help| format!("\n{help}")).unwrap_or_default();
             format!("in history-{JEPSEN}.edn, {}{help}", problem.message)
         })
     }
 
-    fn export(&self, history: &History) -> Result<String, String> {
+    fn export(&self, history: ClientHistory<'_>) -> Result<String, String> {
         Ok(log(history)?.to_string())
     }
 }
 
-fn log(history: &History) -> Result<Log, String> {
-    let events = history.select(|event| match event {
-        EventKind::Recorded { label, kind, value, .. }
-            if kind.strip_prefix(OPERATIONS_OF) == Some(JEPSEN) =>
-        {
-            Some((label, value))
-        }
-        _ => None,
+fn options(printed: &PrintedModel) -> Result<Options, String> {
+    let mut options = Options::default();
+    options.model = printed.model.map(|model| match model {
+        BuiltInModel::Register => ModelName::Register,
+        BuiltInModel::KeyValue => ModelName::KeyValue,
+        BuiltInModel::Queue => ModelName::Queue,
+        BuiltInModel::Set => ModelName::Set,
+        BuiltInModel::Counter => ModelName::Counter,
+        BuiltInModel::Bank => ModelName::Bank,
+        BuiltInModel::ListAppend => ModelName::ListAppend,
     });
+    options.isolation = printed.isolation.map(|level| match level {
+        IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
+        IsolationLevel::SnapshotIsolation => Isolation::SnapshotIsolation,
+        IsolationLevel::Serializable => Isolation::Serializable,
+        IsolationLevel::StrictSerializable => Isolation::StrictSerializable,
+    });
+    options.initial =
+        Value::from_json(&printed.initial.to_string()).ok_or("`initial` is nested too deeply")?;
+    options.independent = printed.independent;
+    options.total = printed.total;
+    options.overdraft = printed.overdraft;
+    Ok(options)
+}
 
+fn log(history: ClientHistory<'_>) -> Result<Log, String> {
     let mut log = Log::default();
     let mut processes = HashMap::new();
-    for (at_ns, (client, value)) in events {
+    for event in history.events() {
+        let (client, value) = match &event.kind {
+            EventKind::Recorded { label, kind, value, .. }
+                if kind.strip_prefix(OPERATIONS_OF) == Some(JEPSEN) =>
+            {
+                (label, value)
+            }
+            _ => continue,
+        };
         let (id, line) =
             match ClientEvent::<String, String>::deserialize(value).map_err(|it| it.to_string())? {
                 ClientEvent::Invoked(id, line)
@@ -56,7 +80,7 @@ fn log(history: &History) -> Result<Log, String> {
             Log::read(&line).map_err(|problem| problem.message)?,
             client,
             process,
-            Duration::from_nanos(at_ns),
+            Duration::from_nanos(event.at_ns),
         );
     }
     Ok(log)

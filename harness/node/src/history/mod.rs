@@ -3,6 +3,7 @@
 //! The module `history` of `regatta-harness` says what each checker demands.
 
 mod answers;
+mod archive;
 mod built_in;
 mod checker;
 mod delivery;
@@ -25,6 +26,7 @@ mod spawners;
 pub mod testing;
 
 pub use answers::{ANSWERS_AGAIN, OPERATIONS_OF, calm_since_ns, is_about_answers, outcomes, unanswered};
+pub use archive::{Archive, ClientHistory, OPERATIONS_KEPT};
 pub use built_in::Subject;
 pub(crate) use built_in::{built_in, built_in_rules};
 pub use checker::{Checker, History};

@@ -10,7 +10,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::answers::OPERATIONS_OF;
-use super::checker::History;
+use super::archive::ClientHistory;
 use super::event::{Event, EventKind, RegisterOperation};
 use super::linearizable::ClientEvent;
 use super::register::LINEARIZABLE;
@@ -83,9 +83,10 @@ pub enum Shows {
 }
 
 /// The clients that have begun an operation, in the order of their labels.
-pub fn client_logs(history: &History) -> Vec<ClientLog> {
+pub fn client_logs(history: ClientHistory<'_>) -> Vec<ClientLog> {
     let mut reader = Reader::default();
-    for Event { at_ns, kind } in &history.events {
+    for event in history.events() {
+        let Event { at_ns, kind } = &*event;
         match kind {
             EventKind::Recorded { node, label, kind, value } => {
                 if let Some(checker) = kind.strip_prefix(OPERATIONS_OF)
@@ -95,9 +96,9 @@ pub fn client_logs(history: &History) -> Vec<ClientLog> {
                 }
             }
             EventKind::Invoked { client, number, operation } => {
-                let node = history.nodes.get(&client.incarnation()).map_or("", String::as_str);
+                let node = history.recent.nodes.get(&client.incarnation()).map_or("", String::as_str);
                 let kind = if *operation == RegisterOperation::Read { "read" } else { "write" };
-                let client = reader.client(&history.label(*client), LINEARIZABLE, node);
+                let client = reader.client(&history.recent.label(*client), LINEARIZABLE, node);
                 // This client records no timeout. It goes on with its next operation.
                 client.add(
                     *at_ns,
@@ -108,7 +109,7 @@ pub fn client_logs(history: &History) -> Vec<ClientLog> {
             EventKind::Responded { client, number, value } => {
                 // Its register holds 0 until the first write.
                 let answer = ClientEvent::Answered(*number, value.filter(|value| *value != 0).into());
-                reader.client(&history.label(*client), LINEARIZABLE, "").add(*at_ns, answer);
+                reader.client(&history.recent.label(*client), LINEARIZABLE, "").add(*at_ns, answer);
             }
             EventKind::Node { node, runs: false } => reader.cut_off(*at_ns, |log| log.node == *node),
             EventKind::Exited { label, .. } => reader.cut_off(*at_ns, |log| log.label == *label),
@@ -186,7 +187,7 @@ impl Client {
         let operation = &mut self.log.operations[index];
         let is_read = READS.contains(&operation.kind.as_str());
         match (self.log.checker.as_str(), &end) {
-            (JEPSEN, _) if is_read => operation.shows = shown_by_line(&result),
+            (JEPSEN, _) if is_read || operation.kind == "txn" => operation.shows = shown_by_line(&result),
             (JEPSEN, End::Answered) if OVERWRITES.contains(&operation.kind.as_str()) => {
                 let line = line(&result);
                 let value = line.as_ref().and_then(Log::last_answer);

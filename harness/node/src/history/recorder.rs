@@ -14,11 +14,12 @@ use regatta_os::files::without_temporary_names;
 use regatta_os::system::start::has_crashed;
 use regatta_scenario::fnv;
 
+use super::archive::Archive;
 use super::entities::EntityRecorder;
 use super::event::{Event, EventKind, STATE_LEFT};
 use super::panics;
 
-/// Events that are kept; older ones are dropped and counted.
+/// Events that are kept; older ones are dropped and counted. Those of clients go to the [`Archive`].
 pub const EVENTS_MAX: usize = 200_000;
 /// Panics that are kept beyond those events, so that a long run can still be checked for panics.
 const OLD_PANICS_MAX: usize = 1_000;
@@ -41,6 +42,7 @@ pub struct Recorder {
 struct Kept {
     events: VecDeque<Event>,
     dropped: u64,
+    archive: Archive,
     /// The first panics among the dropped events.
     old_panics: Vec<Event>,
     /// Where processes have panicked, for up to [`EVENTS_MAX`] of them.
@@ -100,6 +102,7 @@ impl Recorder {
         if kept.events.len() > EVENTS_MAX {
             let oldest = kept.events.pop_front();
             kept.dropped += 1;
+            oldest.iter().for_each(|event| kept.archive.offer(event));
             if kept.old_panics.len() < OLD_PANICS_MAX {
                 kept.old_panics.extend(oldest.filter(|event| panics::message(event).is_some()));
             }
@@ -175,6 +178,18 @@ impl Recorder {
         (events, dropped)
     }
 
+    /// The recorded events up to a time, in order. If older ones were dropped, also those of the clients among them.
+    pub fn events_until(&self, until: Duration) -> (Vec<Event>, Option<Archive>) {
+        let until_ns = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
+        let kept = self.kept.lock();
+        let mut events: Vec<Event> = kept.events.iter().filter(|it| it.at_ns <= until_ns).cloned().collect();
+        let archive = (kept.dropped > 0).then(|| kept.archive.clone());
+        drop(kept);
+
+        events.sort_by_key(|event| event.at_ns);
+        (events, archive.map(|archive| archive.until(until_ns)))
+    }
+
     /// The recorded events that `is_wanted` selects, in the order in which they were added.
     pub fn select(&self, is_wanted: &dyn Fn(&Event) -> bool) -> Vec<Event> {
         self.kept.lock().events.iter().filter(|event| is_wanted(event)).cloned().collect()
@@ -182,7 +197,10 @@ impl Recorder {
 
     /// Removes and returns the recorded events.
     pub fn take(&self) -> Vec<Event> {
-        self.kept.lock().events.drain(..).collect()
+        let mut kept = self.kept.lock();
+        let mut events = kept.archive.take();
+        events.extend(kept.events.drain(..));
+        events
     }
 }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use regatta_linear::{Register, RegisterInput, Reply, Stamp};
 
-use super::checker::{History, seconds};
+use super::archive::ClientHistory;
+use super::checker::seconds;
 use super::event::{EventKind, RegisterOperation};
 use super::linearizable::{Linearizability, Modelled, Operations};
 
@@ -19,15 +20,15 @@ pub(crate) fn checker() -> Arc<dyn Linearizability> {
 
 /// The register's first value is 0, and that of Jepsen's is none. So that an export needs no options, the first value is
 /// written before all else, unless that would be the only answer.
-fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
+fn operations(history: ClientHistory<'_>) -> Result<Operations<Register<u64>>, String> {
     let mut operations = Operations::<Register<u64>>::new();
-    if history.events.iter().any(|event| matches!(event.kind, EventKind::Responded { .. })) {
+    if history.events().any(|event| matches!(event.kind, EventKind::Responded { .. })) {
         let start = operations.at(Stamp::Time(Duration::ZERO)).invoke("(start)", RegisterInput::Write(0));
         operations.answer(start, Reply::Done);
     }
 
     let mut open = BTreeMap::new();
-    for event in &history.events {
+    for event in history.events() {
         operations.at(Stamp::Time(Duration::from_nanos(event.at_ns)));
         match event.kind {
             EventKind::Invoked { client, number, operation } => {
@@ -35,7 +36,10 @@ fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
                     RegisterOperation::Read => RegisterInput::Read,
                     RegisterOperation::Write(value) => RegisterInput::Write(value),
                 };
-                open.insert((client, number), (operations.invoke(history.label(client), input), operation));
+                open.insert(
+                    (client, number),
+                    (operations.invoke(history.recent.label(client), input), operation),
+                );
             }
             EventKind::Responded { client, number, value } => match open.remove(&(client, number)) {
                 Some((read, RegisterOperation::Read)) => {
@@ -53,6 +57,7 @@ fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::History;
     use crate::history::testing::{history, pid};
 
     fn check(history: &History) -> Result<(), String> {

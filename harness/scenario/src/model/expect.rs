@@ -33,6 +33,59 @@ pub struct Expectation {
     pub answered: Option<f64>,
     /// With the checker `no-panic`: how the messages of intended panics begin. Any number matches any other.
     pub except: Vec<String>,
+    /// With the checker `jepsen`: how it judges.
+    pub printed: PrintedModel,
+}
+
+/// How the operations that programs print are judged.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PrintedModel {
+    /// The model; the other fields or the operations decide if absent.
+    pub model: Option<BuiltInModel>,
+    /// What a register or a counter holds at first; null if the file does not say.
+    pub initial: serde_json::Value,
+    /// Whether each value is a pair of a key and a value.
+    pub independent: bool,
+    /// The isolation that transactions must have; serializable if absent.
+    pub isolation: Option<IsolationLevel>,
+    /// The total of a bank; that of the first read if absent.
+    pub total: Option<i64>,
+    /// Whether the balances of a bank may be negative.
+    pub overdraft: bool,
+}
+
+words! {
+    /// What the operations of a printed history act on.
+    pub enum BuiltInModel {
+        /// A linearizable register.
+        Register = "cas-register",
+        /// Linearizable strings under keys.
+        KeyValue = "kv",
+        /// A linearizable queue.
+        Queue = "queue",
+        /// A set that only grows.
+        Set = "set",
+        /// A number that clients add to.
+        Counter = "counter",
+        /// Accounts with a constant total.
+        Bank = "bank",
+        /// Lists that transactions append to.
+        ListAppend = "list-append",
+    }
+}
+
+words! {
+    /// How far transactions are kept apart.
+    pub enum IsolationLevel {
+        /// They see only what is committed.
+        ReadCommitted = "read-committed",
+        /// Each reads from one snapshot, and no update is lost.
+        SnapshotIsolation = "snapshot-isolation",
+        /// They seem to run one at a time.
+        Serializable = "serializable",
+        /// They do so in an order that agrees with real time.
+        StrictSerializable = "strict-serializable",
+    }
 }
 
 /// When a condition must hold.

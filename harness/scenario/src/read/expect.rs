@@ -4,7 +4,7 @@ use super::choice::Choice;
 use super::fields::Fields;
 use super::program::expected_command;
 use super::schema;
-use crate::model::{Expectation, JEPSEN, Rule, Snapshot};
+use crate::model::{BuiltInModel, Expectation, JEPSEN, PrintedModel, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
 const CHECKERS: [&str; 9] = [
@@ -82,9 +82,51 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
             .texts("except", "out of paper")
             .about("How the messages of intended panics begin.")
             .or_default(),
+        printed: printed_model(f, &rule),
         kind,
         rule,
     }
+}
+
+/// Reads the keys of the checker `jepsen`. One that would be ignored is an error: the run would check less than the file says.
+fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
+    use BuiltInModel::{Bank, Counter, KeyValue, ListAppend, Queue, Register, Set};
+
+    let printed = PrintedModel {
+        model: f.word("model").about("What the operations that programs print act on.").optional(),
+        initial: f.json("initial", "0").about("What a register or a counter holds at first.").or_default(),
+        independent: f.flag("independent").about("Each value is a pair of a key and a value.").or_default(),
+        isolation: f.word("isolation").about("The isolation that transactions must have.").optional(),
+        total: f
+            .integer("total", 0..=i64::MAX as u64)
+            .about("The sum of a bank's balances.")
+            .map(|total| total as i64)
+            .optional(),
+        overdraft: f.flag("overdraft").about("A bank's balances may be negative.").or_default(),
+    };
+
+    // The models that each key leaves possible.
+    let keys: [(&str, &[BuiltInModel]); 6] = [
+        ("model", printed.model.as_slice()),
+        ("isolation", &[ListAppend]),
+        ("total", &[Bank]),
+        ("overdraft", &[Bank]),
+        ("initial", if printed.initial.is_i64() { &[Register, Counter] } else { &[Register] }),
+        ("independent", &[Register, KeyValue, Queue, Set, Counter, Bank]),
+    ];
+    let mut first = None;
+    for (key, models) in keys.into_iter().filter(|(key, models)| f.has(key) && !models.is_empty()) {
+        let (first_key, possible) = *first.get_or_insert((key, models));
+        if !matches!(rule, Rule::History(checker) if checker == JEPSEN) {
+            let help = "remove it; a client in Rust gets its model from `add_client`";
+            f.report(key, format!("`{key}` is only for `history = \"{JEPSEN}\"`"), help);
+        } else if !models.iter().any(|model| possible.contains(model)) {
+            let names: Vec<&str> = models.iter().map(|model| model.name()).collect();
+            let help = format!("it is for `{}`; remove one of the two keys", names.join("`, `"));
+            f.report(key, format!("this `{key}` does not go with this `{first_key}`"), help.as_str());
+        }
+    }
+    printed
 }
 
 /// Reads a `[[snapshot]]` table.

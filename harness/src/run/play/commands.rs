@@ -102,9 +102,10 @@ impl ScenarioRunner {
     fn write_history(&self) -> Result<(), StepError> {
         let session = &self.session;
         let history = collect_history(session, session.points.now());
-        let history = history.ok_or("the history is too long to keep; let the clients do less")?;
+        let history =
+            history.of_clients().ok_or("the history is too long to keep; let the clients do less")?;
         let checker = session.options.behaviours.linearizability.get(JEPSEN);
-        let text = checker.ok_or("the suite has replaced the checker `jepsen`")?.export(&history)?;
+        let text = checker.ok_or("the suite has replaced the checker `jepsen`")?.export(history)?;
 
         let written =
             CommandFiles::open(&session.shared).and_then(|files| std::fs::write(files.history(), &text));

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
-use regatta_linear::from_fn;
+use regatta_linear::{Counter, CounterInput, Reply, from_fn};
 use regatta_node::behaviour::{Behaviours, Client, Failure};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{World, load_str};
 
+use crate::run::Signature;
 use crate::run::session::RunOptions;
 use crate::run::single::run;
 use crate::run::verdict::RunReport;
@@ -53,9 +54,12 @@ where
         *sum
     });
     let mut behaviours = Behaviours::default();
-    behaviours.add_server::<Sum>("sum", |_| ());
     behaviours.add_client("adder", model, |random| 1 + random.below(1_000), perform);
+    run_adders(step, behaviours)
+}
 
+fn run_adders(step: &str, mut behaviours: Behaviours) -> RunReport {
+    behaviours.add_server::<Sum>("sum", |_| ());
     let cells = load_str("x.toml", &SCENARIO.replace("STEP", step), &behaviours.vocabulary());
     let mut cells = cells.unwrap_or_else(|problems| panic!("{problems}"));
     run(
@@ -127,4 +131,29 @@ fn a_panic_of_the_client_fails_the_run() {
         Ok(sum)
     });
     assert_finds(&report, Outcome::Fail, "too much");
+}
+
+#[test]
+fn a_counter_tells_lost_adds_from_doubled_ones_by_their_signatures() {
+    let run_adding = |times: u64| {
+        let mut behaviours = Behaviours::default();
+        behaviours.add_client(
+            "adder",
+            Counter::default(),
+            |random| if random.below(2) == 0 { CounterInput::Read } else { CounterInput::Add(1) },
+            move |client, input| async move {
+                match input {
+                    CounterInput::Add(_) => client.call::<Sum>(times).await.map(|_| Reply::Done),
+                    CounterInput::Read => client.call::<Sum>(0).await.map(|sum| Reply::Value(sum as i64)),
+                }
+            },
+        );
+        run_adders("", behaviours)
+    };
+
+    assert_eq!(run_adding(1).outcome, Outcome::Pass);
+    for (times, anomaly) in [(0, "reads that are too low"), (2, "reads that are too high")] {
+        let signature = Signature::of(&run_adding(times).findings[0]);
+        assert_eq!(signature.to_string(), format!("expectation `linearizable`: {anomaly}"));
+    }
 }

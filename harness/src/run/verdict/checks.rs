@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta_node::history::{
-    ANSWERS_AGAIN, AppliedFault, EVENTS_MAX, FinishedRun, History, LINEARIZABLE, NO_PANIC, Rules, Subject,
-    calm_since_ns,
+    ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_MAX, FinishedRun, History, LINEARIZABLE,
+    Linearizability, NO_PANIC, OPERATIONS_KEPT, Rules, Subject, calm_since_ns,
 };
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::evidence::{CheckEvidence, Evidence, Examined, ToleratedStep};
@@ -18,7 +18,8 @@ use regatta_text::name_text;
 
 use super::clients::{Clients, declared};
 use super::grounds::{Checked, Gap, Grounds, SKIPPED, TOLERATED};
-use super::judge::{collect_history, collect_panics, is_judged, mention_panic};
+use super::judge::{KeptHistory, collect_history, collect_panics, is_judged, mention_panic};
+use super::linear::Judged;
 use super::strikes::Strikes;
 use super::{command, doubts, linear, recovery};
 use crate::run::inject::rule_of;
@@ -89,7 +90,7 @@ struct Checks<'a> {
     /// Whether nothing went wrong before the checks.
     is_complete: bool,
     /// Copying the history takes time, and many runs do not need it.
-    history: OnceCell<Option<History>>,
+    history: OnceCell<KeptHistory>,
     clients: OnceCell<Clients<'a>>,
 }
 
@@ -108,7 +109,7 @@ impl<'a> Checks<'a> {
             Rule::Command { run, .. } => match command::check(self.session, expectation) {
                 Checked::Held(_)
                     if run.reads_history()
-                        && self.history().is_some()
+                        && self.client_history().is_some()
                         && self.clients().operations(JEPSEN).next().is_none() =>
                 {
                     let why = self.clients().silence(JEPSEN);
@@ -155,7 +156,12 @@ impl<'a> Checks<'a> {
         // A user's checker may have the name of a built-in one.
         let built_in = Some(name).filter(|name| !behaviours.vocabulary().checkers.contains(*name));
         if !self.is_complete && name != NO_PANIC {
-            return self.check_behind_known_bug(name).unwrap_or(Checked::CutShort);
+            return self.check_behind_known_bug(name, expectation).unwrap_or(Checked::CutShort);
+        }
+        if self.is_complete
+            && let Some(checker) = behaviours.linearizability.get(name)
+        {
+            return self.check_clients(name, &**checker, expectation);
         }
 
         let panics =
@@ -182,25 +188,37 @@ impl<'a> Checks<'a> {
             (None, Some(history)) => history,
         };
 
-        match behaviours.linearizability.get(name) {
-            Some(checker) => match linear::check(session, name, &**checker, history) {
-                Some(mut found) => {
-                    if found.outcome == Outcome::Invalid
-                        && let Some(why) = self.clients().silence(name)
-                    {
-                        found.message += &format!("\n{why}");
-                    }
-                    found.into()
-                }
-                None => self.clients().examined_by(name, expectation.answered),
+        if expectation.answered.is_some() {
+            return without_clients(name).into();
+        }
+        self.check_plain(name, built_in.and_then(Subject::of), history)
+    }
+
+    fn check_clients(&self, name: &str, checker: &dyn Linearizability, expectation: &Expectation) -> Checked {
+        let Some(history) = self.client_history() else {
+            let message = format!("the history is too long to check: {OPERATIONS_KEPT}");
+            return finding(Outcome::Invalid, "", message).into();
+        };
+        match linear::check(self.session, name, checker.verdict(history, &expectation.printed)) {
+            Judged::Accepted => self.clients().examined_by(name, expectation.answered),
+            // The clients may show the cause, or fail `answered`.
+            Judged::NoEvidence(why) => match self.clients().examined_by(name, expectation.answered) {
+                Checked::Held(_) => Checked::Vacuous(format!("`{name}` had nothing to judge: {why}")),
+                other => other,
             },
-            None if expectation.answered.is_some() => without_clients(name).into(),
-            None => self.check_plain(name, built_in.and_then(Subject::of), history),
+            Judged::Refused(mut found) => {
+                if found.outcome == Outcome::Invalid
+                    && let Some(why) = self.clients().silence(name)
+                {
+                    found.message += &format!("\n{why}");
+                }
+                found.into()
+            }
         }
     }
 
     /// A wrong answer is wrong however early the run has ended. So a known bug that ends runs must not hide it.
-    fn check_behind_known_bug(&self, name: &str) -> Option<Checked> {
+    fn check_behind_known_bug(&self, name: &str, expectation: &Expectation) -> Option<Checked> {
         let session = self.session;
         let checker = session
             .options
@@ -208,9 +226,12 @@ impl<'a> Checks<'a> {
             .linearizability
             .get(name)
             .filter(|_| !session.scenario.known.is_empty())?;
-        match linear::check(session, name, &**checker, self.history()?) {
-            Some(found) => Some(found.into()),
-            None => Some(self.clients().examined_by(name, None)).filter(|it| matches!(it, Checked::Held(_))),
+        match linear::check(session, name, checker.verdict(self.client_history()?, &expectation.printed)) {
+            Judged::Refused(found) => Some(found.into()),
+            Judged::NoEvidence(_) => None,
+            Judged::Accepted => {
+                Some(self.clients().examined_by(name, None)).filter(|it| matches!(it, Checked::Held(_)))
+            }
         }
     }
 
@@ -279,22 +300,31 @@ impl<'a> Checks<'a> {
 
     /// `None` if it is too long.
     fn history(&self) -> Option<&History> {
-        self.history.get_or_init(|| collect_history(self.session, self.until)).as_ref()
+        self.kept().whole()
+    }
+
+    /// `None` if even the operations of the clients are too many.
+    fn client_history(&self) -> Option<ClientHistory<'_>> {
+        self.kept().of_clients()
+    }
+
+    fn kept(&self) -> &KeptHistory {
+        self.history.get_or_init(|| collect_history(self.session, self.until))
     }
 
     fn clients(&self) -> &Clients<'a> {
         self.clients.get_or_init(|| {
             let may_have_some = self.history.get().is_some() || declared(self.session).next().is_some();
             let until = self.session.results.lock().clients_stopped.unwrap_or(self.until);
-            Clients::new(self.session, may_have_some.then(|| self.history()).flatten(), until)
+            Clients::new(self.session, may_have_some.then(|| self.client_history()).flatten(), until)
         })
     }
 
     /// Adds the evidence of the clients, faults, loads and steps to that of the checks.
     fn grounds(&self, checks: Vec<CheckEvidence>, snapshots: u64, mut gaps: Vec<Gap>) -> Grounds {
-        if declared(self.session).next().is_some() && self.history().is_none() {
+        if declared(self.session).next().is_some() && self.client_history().is_none() {
             gaps.push(Gap::Warning(format!(
-                "the operations of the clients were neither judged nor counted: only {EVENTS_MAX} events are kept"
+                "the operations of the clients were neither judged nor counted: {OPERATIONS_KEPT}"
             )));
         }
         let strikes = Strikes::new(self.session, self.clients());

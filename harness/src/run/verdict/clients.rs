@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use regatta_node::behaviour::Behaviours;
 use regatta_node::history::{
-    ANSWERS_AGAIN, ClientLog, End, History, LINEARIZABLE, Operation, Shows, client_logs,
+    ANSWERS_AGAIN, ClientHistory, ClientLog, End, LINEARIZABLE, Operation, Shows, client_logs,
 };
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{ClientEvidence, Examined, OperationCounts};
@@ -36,7 +36,7 @@ pub(super) struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     /// There are none without a history.
-    pub(super) fn new(session: &'a Session, history: Option<&History>, until: Duration) -> Self {
+    pub(super) fn new(session: &'a Session, history: Option<ClientHistory<'_>>, until: Duration) -> Self {
         let Some(history) = history else { return Self { session, logs: Vec::new(), until } };
         let mut logs = client_logs(history);
         let active: BTreeSet<String> = logs.iter().map(|log| log.label.clone()).collect();
@@ -180,6 +180,7 @@ impl<'a> Clients<'a> {
             ));
         }
 
+        all.extend(self.unread_adds(checker));
         match self.most_shown(checker) {
             _ if !self.is_expected(checker) => {}
             Shows::Absence => {
@@ -196,6 +197,20 @@ impl<'a> Clients<'a> {
             _ => {}
         }
         all
+    }
+
+    /// Says so if a set or a counter was last read before most of its adds.
+    fn unread_adds(&self, checker: &str) -> Option<String> {
+        let answered =
+            |kind| self.operations(checker).filter(move |it| it.end == End::Answered && it.kind == kind);
+        let last_read_ns = answered("read").map(|it| it.begun_ns).max()?;
+        // The answer to an add of a user's model may show the state itself.
+        let unread =
+            answered("add").filter(|it| it.ended_ns > last_read_ns && it.shows == Shows::Nothing).count();
+        let all = answered("add").count();
+        (2 * unread > all).then(|| {
+            format!("{unread} of {all} adds of `{checker}` came after its last read, so their loss cannot show; read at the end")
+        })
     }
 
     fn writes_one_value(&self, checker: &str) -> bool {

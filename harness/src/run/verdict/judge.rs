@@ -3,7 +3,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use regatta_node::history::{Event, EventKind, History, NO_PANIC, SERVICE_FAILED, panics};
+use regatta_node::history::{
+    Archive, ClientHistory, Event, EventKind, History, NO_PANIC, SERVICE_FAILED, panics,
+};
 use regatta_node::observe::Views;
 use regatta_node::world::LastWords;
 use regatta_scenario::document::{Finding, Outcome};
@@ -57,12 +59,29 @@ pub(crate) fn is_judged(session: &Session, expectation: &Expectation) -> bool {
     }
 }
 
-/// The events up to `until`; `None` if there were too many to keep. Later events are left out,
-/// because some nodes may not have reported theirs yet.
-pub(crate) fn collect_history(session: &Session, until: Duration) -> Option<History> {
-    let (mut events, dropped) = session.shared.recorder.events();
-    events.retain(|event| u128::from(event.at_ns) <= until.as_nanos());
-    (dropped == 0).then(|| history_of(session, events))
+/// What a run has kept of its history.
+pub(crate) struct KeptHistory {
+    recent: History,
+    /// `None` if no event was dropped.
+    older: Option<Archive>,
+}
+
+impl KeptHistory {
+    /// `None` if there were too many events to keep.
+    pub(super) fn whole(&self) -> Option<&History> {
+        self.older.is_none().then_some(&self.recent)
+    }
+
+    /// `None` if there were too many operations to keep.
+    pub(crate) fn of_clients(&self) -> Option<ClientHistory<'_>> {
+        self.older.as_ref().map_or(Some((&self.recent).into()), |older| older.with(&self.recent))
+    }
+}
+
+/// The events up to `until`. Later events are left out, because some nodes may not have reported theirs yet.
+pub(crate) fn collect_history(session: &Session, until: Duration) -> KeptHistory {
+    let (events, older) = session.shared.recorder.events_until(until);
+    KeptHistory { recent: history_of(session, events), older }
 }
 
 /// The panics up to `until` that `except` does not list; `None` if such a panic may be among the events that were not kept.

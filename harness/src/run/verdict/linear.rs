@@ -1,43 +1,55 @@
-//! What a checker of linearizability adds to a run: a finding, and files for its folder.
+//! What a checker of clients adds to a run: a finding, and files for its folder.
 //!
 //! The built-in behaviour `client` and its checker `linearizable` write the same files as a client from `add_client`.
 
-use regatta_linear::Verdict;
-use regatta_node::history::{History, Linearizability};
+use std::collections::BTreeSet;
+
+use regatta_linear::{Undecided, Verdict};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
 
+use super::judge::KeptHistory;
 use crate::run::session::{Session, finding};
 
-/// The finding of the checker `name`, if the history is not shown to be linearizable. A violation leaves its timeline.
-pub(crate) fn check(
-    session: &Session,
-    name: &str,
-    checker: &dyn Linearizability,
-    history: &History,
-) -> Option<Finding> {
-    let violates = format!("the history violates `{name}`");
-    let (outcome, message, values) = match checker.verdict(history) {
-        Ok(Verdict::Linearizable) => return None,
+/// What a checker says about the operations of its clients.
+pub(super) enum Judged {
+    Accepted,
+    /// It could not have refused them, for this reason.
+    NoEvidence(String),
+    Refused(Finding),
+}
+
+/// Reads the verdict of the checker `name`. A violation leaves its picture, and its full text if the finding has only a part.
+pub(super) fn check(session: &Session, name: &str, verdict: Result<Verdict, String>) -> Judged {
+    let (outcome, message, values) = match verdict {
+        Ok(Verdict::Linearizable) => return Judged::Accepted,
         Ok(Verdict::Violation(violation)) => {
             keep(session, "timeline", name, "svg", violation.timeline());
-            (Outcome::Fail, violates, violation.to_string())
+            let mut text = violation.to_string();
+            let full = format!("{violation:#}");
+            if full != text {
+                text += &format!("\n{} lists them", keep(session, "violation", name, "txt", full + "\n"));
+            }
+            (Outcome::Fail, format!("the history violates `{name}`"), text)
         }
+        Ok(Verdict::Unknown(Undecided::NoEvidence(why))) => return Judged::NoEvidence(why),
         Ok(Verdict::Unknown(why)) => {
             (Outcome::Invalid, format!("`{name}` cannot judge the history"), why.to_string())
         }
         Err(why) => (Outcome::Fail, format!("a client of `{name}` went wrong"), why),
     };
-    Some(Finding { values: Some(values), ..finding(outcome, "", message) })
+    Judged::Refused(Finding { values: Some(values), ..finding(outcome, "", message) })
 }
 
 /// Keeps the operations of each such checker that the scenario names, in Jepsen's format.
-pub(crate) fn export(session: &Session, collect: impl Fn() -> Option<History>) {
+pub(crate) fn export(session: &Session, collect: impl Fn() -> KeptHistory) {
     let mut history = None;
+    let mut exported = BTreeSet::new();
     for expectation in &session.scenario.expectations {
         if let Rule::History(name) = &expectation.rule
             && let Some(checker) = session.options.behaviours.linearizability.get(name)
-            && let Some(history) = history.get_or_insert_with(&collect)
+            && exported.insert(name)
+            && let Some(history) = history.get_or_insert_with(&collect).of_clients()
             && let Ok(text) = checker.export(history)
         {
             keep(session, "history", name, "edn", text);
@@ -45,10 +57,13 @@ pub(crate) fn export(session: &Session, collect: impl Fn() -> Option<History>) {
     }
 }
 
-fn keep(session: &Session, kind: &str, checker: &str, extension: &str, content: String) {
+/// Returns the name of the file.
+fn keep(session: &Session, kind: &str, checker: &str, extension: &str, content: String) -> String {
     let checker: String =
         checker.chars().take(NAME_MAX).map(|char| if char.is_alphanumeric() { char } else { '-' }).collect();
-    session.results.lock().files.insert(format!("{kind}-{checker}.{extension}"), content);
+    let name = format!("{kind}-{checker}.{extension}");
+    session.results.lock().files.insert(name.clone(), content);
+    name
 }
 
 /// Characters of a checker's name in that of a file.

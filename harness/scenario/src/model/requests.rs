@@ -91,6 +91,12 @@ impl HttpRequests {
         self.requests().flat_map(HttpRequest::pieces).filter_map(|piece| piece.name_in(source)).collect()
     }
 
+    /// Whether a verdict can depend on the counts of its requests, because they have names or checks.
+    #[must_use]
+    pub fn is_counted(&self) -> bool {
+        self.reads_bodies() || self.requests().any(|request| request.name.is_some())
+    }
+
     /// Whether a request has `check` or `keep`, so that a body can be wrong.
     #[must_use]
     pub fn reads_bodies(&self) -> bool {

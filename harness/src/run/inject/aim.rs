@@ -12,6 +12,7 @@ use regatta_text::name_text;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
+use super::generators;
 use super::injector::FaultInjector;
 use crate::run::session::{FaultOrigin, Session, StepError};
 
@@ -101,6 +102,9 @@ impl FaultInjector {
             }
         }
 
+        if let FaultKind::Nodes(kind, target) = &mut fault.kind {
+            *target = generators::spare(&self.session, *kind, target);
+        }
         if let Some(target) = target_of(&mut fault) {
             let mut nodes = self.session.targets(target)?;
             match nodes.iter().position(|node| node == write.node) {

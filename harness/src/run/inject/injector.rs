@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::command::CommandStrikes;
+use super::generators;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
 use crate::world::{index_of, runs_programs};
 
@@ -280,7 +281,11 @@ impl FaultInjector {
     fn resolve(&self, fault: &Fault) -> Result<Fault, StepError> {
         let mut fault = fault.clone();
         match &mut fault.kind {
-            FaultKind::Isolate(target) | FaultKind::Nodes(_, target) => {
+            FaultKind::Nodes(kind, target) => {
+                *target =
+                    Target::Nodes(self.session.targets(&generators::spare(&self.session, *kind, target))?);
+            }
+            FaultKind::Isolate(target) => {
                 *target = Target::Nodes(self.session.targets(target)?);
             }
             FaultKind::Partition { sides, shape } => {

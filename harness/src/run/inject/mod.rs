@@ -2,6 +2,7 @@
 
 mod aim;
 mod command;
+mod generators;
 mod injector;
 mod nemesis;
 

@@ -11,12 +11,9 @@ use crate::run::session::{Session, finding};
 
 /// Asks the nodes that have sent a load, and keeps the sums. Returns the number of wrong bodies, if the load reads bodies.
 pub(super) async fn collect(session: &Session, load: &Load, senders: &[NodeHandle]) -> Option<u64> {
-    let http = load.http()?;
+    // Any other load may come from a node of an earlier release, which does not know the command.
+    let http = load.http().filter(|http| http.is_counted())?;
     let names: Vec<&str> = http.requests().filter_map(|request| request.name.as_deref()).collect();
-    // A node of an earlier release can send such a load, and does not know the command.
-    if names.is_empty() && !http.reads_bodies() {
-        return None;
-    }
 
     let mut totals = RequestTotals::new();
     for node in senders {

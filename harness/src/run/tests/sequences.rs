@@ -224,3 +224,22 @@ fn a_missing_file_or_variable_is_never_tolerated() {
         assert_eq!((report.outcome, seen.len()), (Outcome::Invalid, 0), "{http}");
     }
 }
+
+#[test]
+fn only_a_crash_that_names_the_sending_node_ends_the_load() {
+    let crash = |target| {
+        let strike = format!("{{ at = '1s', crash = '{target}', hold = '100ms' }}");
+        run("", OPEN, &format!("{SHOPPING}\n[[nemesis]]\nstrikes = [{strike}]")).0
+    };
+    for target in ["all", "majority"] {
+        let report = crash(target);
+        assert!(figures(&report).errors > 0 && figures(&report).requests == 200, "{target}");
+    }
+
+    let report = crash("user1");
+    assert!(
+        report.warnings.iter().any(|it| it.contains("`user1` has ended during the load")),
+        "{:?}",
+        report.warnings
+    );
+}

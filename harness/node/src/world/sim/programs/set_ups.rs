@@ -222,7 +222,7 @@ fn values_in(template: &Template) -> Option<Vec<OsString>> {
     let mut values = Vec::new();
     for piece in &template.0 {
         match piece {
-            Piece::Seed | Piece::History => return None,
+            Piece::Seed | Piece::History | Piece::Requests { .. } => return None,
             Piece::Variable(name) => values.push(std::env::var_os(name)?),
             Piece::List(list) => values.extend(values_in(&list.each)?),
             Piece::Text(_) | Piece::Node(..) | Piece::Project => {}

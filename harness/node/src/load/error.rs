@@ -37,7 +37,8 @@ pub(crate) enum LoadError {
     /// The load generator was late, so the figures would show its own stall.
     #[error(
         "the load generator was late: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
-         figures would describe the generator and not the system",
+         figures would describe the generator and not the system; stop other work on this machine, lower the rate, or \
+         measure without a schedule: `model = \"closed\"` in a file, or `--saturation` for a URL that you may overload",
         share * 100.0,
         time_text(allowed.as_secs_f64() * 1e6),
         time_text(worst.as_secs_f64() * 1e6)

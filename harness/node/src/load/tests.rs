@@ -115,6 +115,9 @@ async fn a_generator_that_stalls_is_invalid_and_no_good_latency() {
     };
     // What was due in the stall, a hundred of a thousand, left late. The last of them were late by too little to count.
     assert!(share >= 0.05 && worst >= PAUSE - Duration::from_millis(2), "{share} {worst:?}");
+
+    let message = open::punctual(&stalled).expect_err("it is late").to_string();
+    assert!(message.contains("stop other work on this machine"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -28,7 +28,7 @@ use crate::tiers::exact::{self, ExactResult};
 use crate::tiers::method::{COUNTS, Method, PAIRED, TimeLimit};
 use crate::tiers::paired::{self, Extent, PairedComparison};
 use crate::tiers::sides::{self, Sides};
-use crate::tiers::{Verdict, losing_load};
+use crate::tiers::{Verdict, check_no_url, losing_load};
 
 /// The result of a gate.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -209,13 +209,8 @@ pub fn run_within(
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
     plan.check()?;
-    for (runs, file) in [(counts, plan.method.counts()), (paired, plan.method.paired())] {
-        if runs
-            && scenario::load(file, &suite.info.vocabulary).iter().flatten().any(scenario::Scenario::has_url)
-        {
-            let why = "sends to a `url`, so both builds would measure the same server; use `regatta bench --baseline`";
-            return Err(format!("`{}` {why}", scenario::name_text(file)).into());
-        }
+    if counts && let Ok(cells) = scenario::load(plan.method.counts(), &suite.info.vocabulary) {
+        check_no_url(&cells)?;
     }
     if paired {
         sides::check_measured(suite, plan.method.paired())?;

@@ -118,6 +118,15 @@ pub(crate) fn check_not_simulated(scenario: &Scenario, world: World) -> Result<(
     )))
 }
 
+/// Refuses a file that sends to a running server. A gate would load that server for minutes, and learn nothing about a build.
+pub(crate) fn check_no_url(cells: &[Scenario]) -> Result<(), Error> {
+    let Some(cell) = cells.iter().find(|cell| cell.has_url()) else { return Ok(()) };
+    Err(Error::Usage(format!(
+        "`{}` sends to a `url`, so both builds would measure the same server; use `regatta bench --baseline`",
+        name_text(&cell.file)
+    )))
+}
+
 /// Refuses a metric that the scenario does not measure in this world.
 pub(super) fn check_figure(scenario: &Scenario, metric: &str, world: World) -> Result<(), Error> {
     check_not_simulated(scenario, world)?;
@@ -132,6 +141,7 @@ pub(super) fn check_figure(scenario: &Scenario, metric: &str, world: World) -> R
 /// Reads a scenario with paired gates: its only cell, and the metrics.
 pub(crate) fn paired_metrics(file: &Path, vocabulary: &Vocabulary) -> Result<(Scenario, Vec<Metric>), Error> {
     let cells = scenario::load(file, vocabulary).map_err(Error::Scenario)?;
+    check_no_url(&cells)?;
     let unsuitable = |why: &str| Error::Usage(format!("{}: {why}", file.display()));
     let [scenario] = <[Scenario; 1]>::try_from(cells).map_err(|cells| {
         unsuitable(&format!("a gate compares one cell, and this file has {}", cells.len()))

@@ -29,4 +29,4 @@ mod rule_tests;
 pub(crate) mod sides;
 
 pub use metric::{Metric, Verdict};
-pub(crate) use metric::{check_not_simulated, losing_load, paired_metrics};
+pub(crate) use metric::{check_no_url, check_not_simulated, losing_load, paired_metrics};

@@ -77,6 +77,7 @@ fn main() -> ExitCode {
         a_verb_that_suites_no_longer_have_works_or_says_what_to_use,
         files_that_would_give_the_same_name_are_named_by_their_paths,
         long_scenarios_are_ignored_by_cargo_test_and_left_to_the_profiles_of_nextest,
+        a_file_with_a_url_is_ignored_and_sends_nothing_even_among_the_ignored_tests,
         a_test_whose_simulation_stands_still_fails_and_leaves_a_folder_that_replays,
         a_process_that_blocks_a_node_in_another_os_process_is_named,
         a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
@@ -389,6 +390,23 @@ fn long_scenarios_are_ignored_by_cargo_test_and_left_to_the_profiles_of_nextest(
     let listed = |arguments| ended(project.command(arguments).env("NEXTEST", "1"), 0);
     assert!(listed("--list --format terse").contains("a/long@sim w=1 long"));
     assert!(!listed("--list --format terse --ignored").contains("a/"));
+}
+
+fn a_file_with_a_url_is_ignored_and_sends_nothing_even_among_the_ignored_tests() {
+    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    server.set_nonblocking(true).expect("it is open");
+    let keys = format!(
+        "worlds = ['inproc']
+        node = [{{ name = 'n' }}]
+        step = [{{ load = 'it' }}]
+        load = [{{ id = 'it', from = 'n', model = 'closed', messages = 1, http.url = 'http://{}/' }}]",
+        server.local_addr().expect("it is bound")
+    );
+    let project = Project::with_text(&keys);
+
+    assert!(project.suite("", 0).contains("0 passed; 0 failed; 1 ignored"));
+    assert!(project.suite("--include-ignored", 101).contains("it sends to a `url`"));
+    assert!(server.accept().is_err(), "the load has connected");
 }
 
 fn a_test_whose_simulation_stands_still_fails_and_leaves_a_folder_that_replays() {

@@ -113,8 +113,9 @@ fn a_file_with_a_url_runs_only_by_its_name_and_in_real_time() {
         (&["bench"], 64),
         (&["explore", file], 64),
         (&["run", file, "--world=sim"], 69),
-        // That is how the web page runs a file.
+        // That is how the web page runs and explores a file.
         (&["run", file, "--live"], 69),
+        (&["explore", file, "--live"], 64),
     ] {
         assert_ends(&folder.regatta(arguments), code, "`url`");
     }
@@ -124,6 +125,18 @@ fn a_file_with_a_url_runs_only_by_its_name_and_in_real_time() {
     assert_ends(&folder.regatta(["bench", file, "--rounds=1", "--save=a"]), 0, "Named requests");
     assert_ends(&folder.regatta(["bench", "--stored=a", "--baseline=a"]), 0, "request.list.p99_us");
     assert_eq!(lines.try_iter().filter(|line| line == "GET /v1/items HTTP/1.1").count(), 6);
+}
+
+#[test]
+fn a_failed_run_with_a_url_is_not_replayed() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    folder.write("it.toml", scenario("messages = 1", &format!("url = '{url}/'\ncheck = 'body.pin == 0'")));
+    assert_ends(&folder.regatta(["run", "it.toml"]), 1, "a body is wrong");
+    assert_ne!(lines.try_iter().count(), 0);
+
+    assert_ends(&folder.regatta(["replay"]), 69, "it sends to a `url`");
+    assert_eq!(lines.try_iter().count(), 0);
 }
 
 #[test]

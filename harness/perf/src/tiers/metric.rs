@@ -162,3 +162,25 @@ pub(crate) fn paired_metrics(file: &Path, vocabulary: &Vocabulary) -> Result<(Sc
     let metrics: Vec<Metric> = scenario.gates.iter().filter_map(metric).collect();
     if metrics.is_empty() { Err(unsuitable("it has no paired [[gate]]")) } else { Ok((scenario, metrics)) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each tier that runs in real time, and the self-test, reads its file in this way.
+    #[test]
+    fn a_gate_refuses_a_file_with_a_url() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("gate.toml");
+        let text = "about = 'x'
+            worlds = ['inproc']
+            node = [{ name = 'n' }]
+            load = [{ id = 'it', from = 'n', model = 'closed', http.url = 'http://server.invalid/' }]
+            step = [{ load = 'it' }]
+            gate = [{ metric = 'it.p50_us', paired.max_increase = '8%' }]";
+        std::fs::write(&file, text).expect("the file is written");
+
+        let refusal = paired_metrics(&file, &Vocabulary::default()).expect_err("it is refused").to_string();
+        assert!(refusal.contains("sends to a `url`"), "{refusal}");
+    }
+}

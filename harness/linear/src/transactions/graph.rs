@@ -119,7 +119,7 @@ impl Graph {
                 match edges.first().map(|edge| self.edges[*edge].to) {
                     // The edge stays, and is looked at again after the visit.
                     Some(next) if lowest[next] == UNSET => {
-                        path.extend([(node, edges), (next, self.leaving(next))])
+                        path.extend([(node, edges), (next, self.leaving(next))]);
                     }
                     Some(next) => {
                         if components[next] == UNSET {

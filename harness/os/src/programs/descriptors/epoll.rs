@@ -50,7 +50,7 @@ pub(super) fn control(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts
     match target.kind {
         Kind::Poller(inner) if inner == poller => return Err(Errno::INVAL),
         Kind::Poller(inner) if operation == libc::EPOLL_CTL_ADD => {
-            descriptors.check_nesting(subject, inner)?
+            descriptors.check_nesting(subject, inner)?;
         }
         _ => {}
     }

@@ -59,7 +59,7 @@ pub(super) fn sync(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     match call.number {
         libc::SYS_msync if call.int(2) & libc::MS_ASYNC != 0 => return Err(Errno::INVAL),
         libc::SYS_msync => {
-            _ = call.perform_as(call.number, &[address, length, flags & !(libc::MS_SYNC as u64)])?
+            _ = call.perform_as(call.number, &[address, length, flags & !(libc::MS_SYNC as u64)])?;
         }
         libc::SYS_syncfs => {
             // Another file system than that of the data folder has nothing that a power cut could lose.

@@ -41,7 +41,7 @@ pub(crate) fn prepare_image(tracee: Tracee, random: [u8; 16], traps_cpuid: bool)
                 return Err(io::Error::other("the harness finds no vDSO of its own"));
             }
             [libc::AT_SYSINFO_EHDR, vdso] => {
-                PATCHES.iter().try_for_each(|patch| tracee.patch(vdso + patch.offset, patch.code))?
+                PATCHES.iter().try_for_each(|patch| tracee.patch(vdso + patch.offset, patch.code))?;
             }
             _ => {}
         }

@@ -70,7 +70,7 @@ impl Launcher {
         for _ in 0..NAMESPACE_RETRIES {
             match self.try_init(host_name) {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                    std::thread::sleep(NAMESPACE_RETRY_AFTER)
+                    std::thread::sleep(NAMESPACE_RETRY_AFTER);
                 }
                 result => return result,
             }

@@ -84,10 +84,10 @@ pub(super) fn handle(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts)
         libc::SYS_listen => descriptors.with_sockets(|it| it.stack.listen(id, call.int(1)))?,
         libc::SYS_shutdown => shut_down(descriptors, &description, socket, call.int(1))?,
         libc::SYS_getsockname => {
-            tell(call, socket, descriptors.with_sockets(|it| it.stack.local_address(id))?)?
+            tell(call, socket, descriptors.with_sockets(|it| it.stack.local_address(id))?)?;
         }
         libc::SYS_getpeername => {
-            tell(call, socket, descriptors.with_sockets(|it| it.stack.peer_address(id))?)?
+            tell(call, socket, descriptors.with_sockets(|it| it.stack.peer_address(id))?)?;
         }
         number => unreachable!("no rule leads call {number} here"),
     }

@@ -125,7 +125,7 @@ impl<'a> Call<'a> {
         }
         let entered = self.tracee.enter(Registers { rip: SYSCALL_ADDRESS, ..registers }, number, arguments);
         entered.inspect_err(|_| {
-            self.kernel.give_up(self.thread, "a call after the loss of its process or its clock".to_owned())
+            self.kernel.give_up(self.thread, "a call after the loss of its process or its clock".to_owned());
         })
     }
 

@@ -5,18 +5,27 @@ import random
 import sys
 import time
 from base64 import b64decode, b64encode
+from http.client import OK, HTTPConnection, HTTPException
 from typing import Any
-from urllib.request import urlopen
 
 from history import operation
 
 KEY = b64encode(b"register").decode()
+# It connects at the first request, and again after `close`.
+member = HTTPConnection("127.0.0.1", 2379, timeout=1)
 
 
 def call(method: str, **request: object) -> Any:
-    body = json.dumps({"key": KEY, **request}).encode()
-    with urlopen(f"http://localhost:2379/v3/kv/{method}", body, timeout=1) as response:
+    try:
+        member.request("POST", f"/v3/kv/{method}", json.dumps({"key": KEY, **request}))
+        response = member.getresponse()
+        if response.status != OK:
+            raise HTTPException(response.status)
         return json.load(response)
+    except (OSError, HTTPException) as error:
+        # A late answer must not be taken for that of the next request.
+        member.close()
+        raise OSError(error) from error
 
 
 def read() -> int | None:
@@ -35,4 +44,4 @@ while True:
         operation("read", None, lambda _: read())
     else:
         operation("write", random.randrange(1_000_000), write)
-    time.sleep(0.05)
+    time.sleep(0.1)

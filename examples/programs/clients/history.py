@@ -1,11 +1,10 @@
 """Prints operations on registers in Jepsen's format."""
 
 from collections.abc import Callable
-from http.client import HTTPException
 
 
 def operation(f: str, value: int | None, perform: Callable[[int | None], int | None], key: str = "register") -> bool:
-    """Returns whether the operation has succeeded."""
+    """Returns whether the operation has succeeded. If it has not, `perform` raises an `OSError`."""
 
     def say(kind: str, value: int | None) -> None:
         shown = "nil" if value is None else value
@@ -14,7 +13,7 @@ def operation(f: str, value: int | None, perform: Callable[[int | None], int | N
     say("invoke", value)
     try:
         result = perform(value)
-    except (OSError, HTTPException):
+    except OSError:
         # A write without an answer may still take effect.
         say("fail" if f == "read" else "info", value)
         return False

@@ -16,6 +16,9 @@ pub struct Settings {
     pub keeps_whole_trace: bool,
     /// Whether `cpuid` stays untrapped, as on a processor that cannot trap it.
     pub leaves_cpuid: bool,
+    /// Whether the tracer may rely on a handler of `SIGSEGV` in this process, which makes it faster. A linked service could block
+    /// that signal, or replace the handler.
+    pub may_handle_faults: bool,
     /// How much processor time a thread may use between two calls. The default is 20 s.
     pub computing_max: Option<Duration>,
     /// Is called now and then while programs work.

@@ -37,6 +37,8 @@ int main(int count, char **arguments) {
     } else if (strcmp(act, "spin") == 0) {
         pthread_create(&thread, NULL, set_flag_later, NULL);
         while (!flag) {}
+    } else if (strcmp(act, "endless") == 0) {
+        while (!flag) {}
     } else if (strcmp(act, "poll") == 0) {
         pthread_create(&thread, NULL, set_flag_later, NULL);
         while (!flag) __builtin_ia32_rdtsc();

@@ -18,6 +18,9 @@ pub(crate) fn prepare_image(tracee: Tracee, random: [u8; 16], traps_cpuid: bool)
     let code: [u8; 8] = memory.read(registers.rip)?;
     tracee.patch(registers.rip, [SYSCALL[0], SYSCALL[1], 0, 0, 0, 0, 0, 0])?;
     let call = |number, arguments: &[u64]| tracee.call(registers, number, arguments);
+    if traps_cpuid {
+        call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])?;
+    }
 
     let path = format!("/proc/1/fd/{PAGE_DESCRIPTOR}\0");
     let path_address = registers.rsp - path.len() as u64;
@@ -27,9 +30,6 @@ pub(crate) fn prepare_image(tracee: Tracee, random: [u8; 16], traps_cpuid: bool)
     let flags = (libc::MAP_SHARED | libc::MAP_FIXED_NOREPLACE) as u64;
     call(libc::SYS_mmap, &[SYSCALL_ADDRESS, SHARED_BYTES, access, flags, file])?;
     call(libc::SYS_close, &[file])?;
-    if traps_cpuid {
-        call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])?;
-    }
     tracee.patch(registers.rip, code)?;
     tracee.set_registers(&registers);
 

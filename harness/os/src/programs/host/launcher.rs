@@ -58,9 +58,11 @@ impl Launcher {
         Ok(launcher)
     }
 
-    pub(crate) fn can_trap_cpuid(&mut self) -> bool {
+    /// Returns whether the processor has that trap. All puppets inherit the setting, which is [fastest](super::OwnTrap) if it is
+    /// the tracer's.
+    pub(crate) fn set_cpuid_trap(&mut self, is_on: bool) -> bool {
         // Even allowing the instruction fails where it cannot be trapped.
-        self.0.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID.into(), 1.into()]).is_ok()
+        self.0.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID.into(), u64::from(!is_on).into()]).is_ok()
     }
 
     /// Starts the first process of new namespaces. It has all capabilities there.

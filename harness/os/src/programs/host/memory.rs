@@ -74,15 +74,20 @@ impl Memory {
 
     pub(crate) fn read_path(self, address: u64) -> Result<PathBuf> {
         const PATH_MAX: usize = libc::PATH_MAX as usize;
+        /// Most paths are shorter.
+        const PART_BYTES: usize = 256;
 
         let mut path = Vec::new();
         while path.len() < PATH_MAX {
             // The next page may not exist.
             let next = address.wrapping_add(path.len() as u64);
             let count = (PAGE_BYTES - next as usize % PAGE_BYTES).min(PATH_MAX - path.len());
-            path.extend(self.read_list::<u8>(next, count)?);
-            if let Some(end) = path.iter().position(|byte| *byte == 0) {
-                path.truncate(end);
+            let part = &mut [0_u8; PART_BYTES][..count.min(PART_BYTES)];
+            self.read_into(next, part)?;
+
+            let end = part.iter().position(|byte| *byte == 0);
+            path.extend_from_slice(&part[..end.unwrap_or(part.len())]);
+            if end.is_some() {
                 return Ok(OsString::from_vec(path).into());
             }
         }

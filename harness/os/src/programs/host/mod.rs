@@ -14,11 +14,13 @@
 //! | `image` | prepares a program before its first instruction |
 //! | `watch` | interrupts a long wait for a thread |
 //! | `pinning` | keeps a run on one core |
+//! | `own_trap` | lets the tracer trap `cpuid` too, which makes stops cheaper |
 
 mod filter;
 mod image;
 mod launcher;
 mod memory;
+mod own_trap;
 mod page;
 mod pinning;
 mod ptrace;
@@ -32,11 +34,12 @@ pub(crate) use self::filter::{Filter, Only};
 pub(crate) use self::image::{ARCH_SET_CPUID, prepare_image};
 pub(crate) use self::launcher::{Launcher, try_tracing};
 pub(crate) use self::memory::{Buffer, Memory, Plain, bytes_of};
+pub(crate) use self::own_trap::{CPUID, OwnTrap};
 pub(crate) use self::page::{CLOCKS, PAGE_BYTES, SYSCALL_ADDRESS, SharedPage};
 pub(crate) use self::pinning::Pinned;
 pub(crate) use self::ptrace::{NO_CALL, Registers, SYSCALL, Stop, Tracee, with_arguments};
 pub(crate) use self::puppet::{Argument, Puppet};
-pub(crate) use self::raw::{encode_result, raw_call};
+pub(crate) use self::raw::{encode_result, own_processor_time, raw_call};
 pub(crate) use self::signal_set::{SignalInfo, SignalSet};
 pub(crate) use self::status::Status;
 pub(crate) use self::watch::Watch;

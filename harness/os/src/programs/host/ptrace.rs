@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::memory::zeroed;
-use super::raw::decode_result;
+use super::raw::{decode_result, read_clock};
 use super::{Memory, Plain, SignalInfo, SignalSet, raw_call};
 
 pub(crate) type Registers = libc::user_regs_struct;
@@ -244,11 +244,7 @@ impl Tracee {
     /// The real processor time of the process of which this is the main thread.
     pub(crate) fn processor_time(self) -> Duration {
         // `MAKE_PROCESS_CPUCLOCK(pid, CPUCLOCK_SCHED)` of Linux.
-        let clock = !self.0 << 3 | 2;
-        let mut time = [0_u64; 2];
-        // SAFETY: the call writes a `timespec`.
-        let _killed = unsafe { raw_call(libc::SYS_clock_gettime, &[clock as u64, &raw mut time as u64]) };
-        Duration::new(time[0], time[1] as u32)
+        read_clock(!self.0 << 3 | 2)
     }
 
     /// The first process of its process group.

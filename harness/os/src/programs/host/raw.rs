@@ -2,6 +2,7 @@
 
 use std::arch::asm;
 use std::ffi::c_long;
+use std::time::Duration;
 
 use rustix::io::Errno;
 
@@ -29,6 +30,19 @@ pub(crate) unsafe fn raw_call(number: c_long, arguments: &[u64]) -> Result<u64, 
         );
     }
     decode_result(result)
+}
+
+/// The real processor time of the calling thread.
+pub(crate) fn own_processor_time() -> Duration {
+    read_clock(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
+/// Zero for the clock of a process that is gone.
+pub(super) fn read_clock(clock: i32) -> Duration {
+    let mut time = [0_u64; 2];
+    // SAFETY: the call writes a `timespec`.
+    let _gone = unsafe { raw_call(libc::SYS_clock_gettime, &[clock as u64, &raw mut time as u64]) };
+    Duration::new(time[0], time[1] as u32)
 }
 
 /// What the register `rax` means after a call.

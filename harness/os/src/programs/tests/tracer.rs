@@ -19,6 +19,8 @@ fn a_script_repeats_from_its_seed() {
     let [first, second] = ["", ".again"].map(|suffix| {
         let settings = Settings {
             keeps_whole_trace: true,
+            // That must not change the run.
+            may_handle_faults: suffix.is_empty(),
             leaves_cpuid: var("LEAVE_CPUID").is_ok(),
             ..Settings::default()
         };
@@ -93,6 +95,19 @@ fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
         assert_eq!(rig.status(child), None);
         assert!(!rig.programs.trace().contains("spins at"));
     }
+}
+
+#[test]
+fn a_spin_that_lets_time_pass_and_never_ends_is_a_limit() {
+    let guest = Guest::build();
+    let mut rig =
+        Rig::with(1, Settings { computing_max: Some(Duration::from_millis(300)), ..Settings::default() });
+    let (_, child) = guest.start(&mut rig, "endless");
+    rig.run_for(10 * SECOND);
+
+    assert!(rig.programs.limit().unwrap().call.contains("a loop that computes or spins"));
+    assert!(rig.programs.trace().contains("spins at"));
+    assert_eq!(rig.status(child), None);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::os::fd::{OwnedFd, RawFd};
 use std::sync::Arc;
+use std::time::Duration;
 
 use regatta_types::random::Random;
 use rustix::io::Errno;
@@ -12,11 +13,12 @@ use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use super::call::Attempt;
 use super::commands::Child;
 use super::delivery::{Effect, Signals};
+use super::table::Table;
 use super::trace::Event;
 use super::traps::Processor;
 use super::{Report, rules};
 use crate::programs::calls::{Futexes, Scheduling, Timers};
-use crate::programs::host::{Launcher, Pinned, Puppet, Registers, SharedPage, Tracee, Watch};
+use crate::programs::host::{Launcher, OwnTrap, Pinned, Puppet, Registers, SharedPage, Tracee, Watch};
 use crate::programs::{ChildId, MachineId, MachineSpec, Settings};
 use crate::system::Simulated;
 use crate::threads::{Holder, Key, Limit, ThreadId, Threads};
@@ -32,8 +34,8 @@ pub(crate) struct Kernel {
     pub(super) settings: Settings,
     pub(super) machines: BTreeMap<MachineId, Machine>,
     pub(super) children: BTreeMap<ChildId, Child>,
-    pub(super) processes: BTreeMap<ProcessId, Process>,
-    pub(super) traced: BTreeMap<ThreadId, Thread>,
+    pub(super) processes: Table<ProcessId, Process>,
+    pub(super) traced: Table<ThreadId, Thread>,
     /// What has to happen to processes before any thread runs again.
     pub(super) effects: VecDeque<(ProcessId, Effect)>,
     pub(super) processor: Processor,
@@ -42,6 +44,7 @@ pub(crate) struct Kernel {
     pub(crate) random: Random,
     last_id: u64,
     _pinned: Option<Pinned>,
+    _own_trap: Option<OwnTrap>,
 }
 
 pub(super) struct Machine {
@@ -122,8 +125,10 @@ pub(crate) enum Place {
 pub(super) struct Polling {
     pub(super) calls: u64,
     pub(super) yields: u32,
-    /// Whether its last turn has ended in a spin.
-    pub(super) has_spun: bool,
+    /// If its last turn has ended in a spin, how many steps were enough to show that.
+    pub(super) spin_steps: Option<usize>,
+    /// The processor time that its spins have cost it and the tracer since its last call.
+    pub(super) spun: Duration,
 }
 
 impl Kernel {
@@ -139,6 +144,8 @@ impl Kernel {
         let pinned = Pinned::on_free_core();
         let page = SharedPage::new()?;
         let mut launcher = Launcher::start(&page, &rules::filter())?;
+        let traps_cpuid = !settings.leaves_cpuid && launcher.set_cpuid_trap(settings.may_handle_faults);
+        let own_trap = if traps_cpuid && settings.may_handle_faults { OwnTrap::start() } else { None };
 
         Ok(Self {
             system,
@@ -149,16 +156,17 @@ impl Kernel {
             threads,
             machines: BTreeMap::new(),
             children: BTreeMap::new(),
-            processes: BTreeMap::new(),
-            traced: BTreeMap::new(),
+            processes: Table::new(),
+            traced: Table::new(),
             effects: VecDeque::new(),
-            processor: Processor::new(!settings.leaves_cpuid && launcher.can_trap_cpuid()),
+            processor: Processor::new(traps_cpuid),
             settings,
             launcher,
             watch,
             random: Random::apart(seed, "programs"),
             last_id: 0,
             _pinned: pinned,
+            _own_trap: own_trap,
         })
     }
 
@@ -212,18 +220,22 @@ impl Kernel {
         &self.machines[&machine].spec
     }
 
+    #[inline]
     pub(crate) fn thread(&self, id: ThreadId) -> &Thread {
         &self.traced[&id]
     }
 
+    #[inline]
     pub(crate) fn thread_mut(&mut self, id: ThreadId) -> &mut Thread {
         self.traced.get_mut(&id).expect("a thread is known until it is reaped")
     }
 
+    #[inline]
     pub(crate) fn process(&self, id: ProcessId) -> &Process {
         &self.processes[&id]
     }
 
+    #[inline]
     pub(crate) fn process_mut(&mut self, id: ProcessId) -> &mut Process {
         self.processes.get_mut(&id).expect("a process is known until it is reaped")
     }
@@ -241,6 +253,7 @@ impl Kernel {
             .map(|(id, _)| *id)
     }
 
+    #[inline]
     pub(crate) fn machine_of(&self, process: ProcessId) -> MachineId {
         self.process(process).machine
     }

@@ -28,7 +28,7 @@ impl Kernel {
             refused: None,
             pidfd: tracee.pidfd(),
         };
-        self.processes.insert(id, process);
+        self.processes.push(id, process);
 
         let main = self.add_thread(id, tracee);
         self.process_mut(id).pid = self.thread(main).tid;
@@ -56,7 +56,7 @@ impl Kernel {
             may_have_signals: !status.pending().is_empty(),
             polling: Polling::default(),
         };
-        self.traced.insert(id, thread);
+        self.traced.push(id, thread);
         self.process_mut(process).threads.push(id);
 
         if self.traced.len() > THREADS_MAX {

@@ -6,6 +6,7 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `kernel` | the tables of machines, processes and threads |
+//! | `table` | the map that holds processes or threads |
 //! | `machines` | starts and ends a machine |
 //! | `commands` | starts a command, and reports its output and its end |
 //! | `lives` | adds and removes processes and threads |
@@ -27,6 +28,7 @@ mod machines;
 mod report;
 mod rules;
 mod spins;
+mod table;
 mod trace;
 mod traps;
 mod turns;

@@ -5,12 +5,11 @@
 //! Real time decides only when the tracer looks, so a look that finds no spin must change nothing.
 
 use std::hash::{DefaultHasher, Hasher as _};
-use std::mem::take;
 use std::time::{Duration, Instant};
 
 use super::kernel::Thread;
 use super::{Kernel, rules};
-use crate::programs::host::{NO_CALL, Registers, SYSCALL, Status, Stop, Tracee};
+use crate::programs::host::{NO_CALL, Registers, SYSCALL, Status, Stop, Tracee, own_processor_time};
 use crate::programs::{Buffer, SignalSet, bytes_of};
 use crate::threads::ThreadId;
 
@@ -32,19 +31,38 @@ enum Look {
 
 impl Kernel {
     /// Resumes a thread until it stops for a reason of its own. `None` if it spins.
-    pub(super) fn run_to_stop(&mut self, id: ThreadId, mut signal: Option<i32>) -> Option<Stop> {
+    pub(super) fn run_to_stop(&mut self, id: ThreadId, signal: Option<i32>) -> Option<Stop> {
+        let thread = self.thread(id);
+        if thread.polling.spin_steps.is_none() {
+            return self.run_and_look(id, signal);
+        }
+
+        let main = self.process(thread.process).tracee;
+        let used = || main.processor_time() + own_processor_time();
+        let before = used();
+        let stop = self.run_and_look(id, signal);
+        self.thread_mut(id).polling.spun += used().saturating_sub(before);
+
+        if stop.is_none() && self.thread(id).polling.spun > self.computing_max() {
+            self.give_up_loop(id);
+            return Some(Stop::Exiting);
+        }
+        stop
+    }
+
+    fn run_and_look(&mut self, id: ThreadId, mut signal: Option<i32>) -> Option<Stop> {
         let thread = self.thread_mut(id);
         let tracee = thread.tracee;
         // A thread that has spun may well go on with that, so it is stepped at once.
-        let mut is_look_due = take(&mut thread.polling.has_spun);
+        let mut due_steps = thread.polling.spin_steps.take();
         let mut looks = 0;
         let mut patience = Patience::default();
 
         loop {
-            if take(&mut is_look_due) {
-                match look(tracee, (FIRST_STEPS << looks).min(STEPS_MAX)) {
+            if let Some(steps) = due_steps.take() {
+                match look(tracee, steps) {
                     Look::Spins => {
-                        self.thread_mut(id).polling.has_spun = true;
+                        self.thread_mut(id).polling.spin_steps = Some(steps);
                         return None;
                     }
                     Look::Computes | Look::Stopped(Stop::Trap) => looks += 1,
@@ -65,7 +83,7 @@ impl Kernel {
                 }
             };
             match stop {
-                Stop::Trap => is_look_due = is_asked,
+                Stop::Trap => due_steps = is_asked.then(|| (FIRST_STEPS << looks).min(STEPS_MAX)),
                 // The request may still be pending, and could interrupt the call. So the thread makes the call anew.
                 Stop::Call if is_asked => {
                     let registers = tracee.registers();
@@ -96,14 +114,10 @@ impl Kernel {
         patience.asleep_since =
             status.is_asleep().then(|| patience.asleep_since.unwrap_or_else(Instant::now));
 
-        let computing_max = self.settings.computing_max.unwrap_or(COMPUTING_MAX);
         if self.report.is_halted() {
             self.send(process, libc::SIGKILL);
-        } else if patience.computed > computing_max {
-            self.give_up(
-                id,
-                format!("a loop that computes or spins for more than {computing_max:?} without a wait"),
-            );
+        } else if patience.computed > self.computing_max() {
+            self.give_up_loop(id);
         } else if patience.asleep_since.is_some_and(|since| since.elapsed() > ASLEEP_MAX) {
             let name = rules::find(number).map_or("execve", |rule| rule.name());
             self.give_up(id, format!("a call that blocks in the real kernel, at or after `{name}`"));
@@ -112,6 +126,15 @@ impl Kernel {
             return None;
         }
         Some(Stop::Exiting)
+    }
+
+    fn computing_max(&self) -> Duration {
+        self.settings.computing_max.unwrap_or(COMPUTING_MAX)
+    }
+
+    fn give_up_loop(&mut self, id: ThreadId) {
+        let time = self.computing_max();
+        self.give_up(id, format!("a loop that computes or spins for more than {time:?} without a wait"));
     }
 
     /// A limit, at which the tracer has lost control of a thread.

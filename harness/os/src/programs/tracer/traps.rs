@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use super::Kernel;
 use super::kernel::Thread;
 use crate::programs::calls::UPTIME_NS;
-use crate::programs::host::{Registers, SYSCALL_ADDRESS, Status};
+use crate::programs::host::{CPUID, Registers, SYSCALL_ADDRESS, Status};
 use crate::programs::{Buffer, SignalSet, bytes_of};
 use crate::threads::ThreadId;
 
@@ -102,7 +102,6 @@ impl Processor {
     }
 }
 
-const CPUID: &[u8] = &[0x0f, 0xa2];
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 

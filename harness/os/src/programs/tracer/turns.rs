@@ -1,6 +1,7 @@
 //! Runs a thread from call to call, until it waits or loses its turn.
 
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::time::Duration;
 
 use rustix::io::Errno;
 
@@ -161,6 +162,7 @@ impl Kernel {
         thread.registers = thread.tracee.registers();
         thread.attempt = Attempt { began_ns, ..Attempt::default() };
         thread.polling.calls += 1;
+        thread.polling.spun = Duration::ZERO;
 
         let Thread { process, registers, .. } = *thread;
         let process = self.process_mut(process);

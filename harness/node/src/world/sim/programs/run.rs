@@ -79,6 +79,7 @@ impl SimPrograms {
         let files = shared.folders.shared_files().expect("a host that traces programs also simulates files");
         let settings = Settings {
             keeps_whole_trace,
+            may_handle_faults: scenario.has_only_commands(),
             // A program may work for many seconds within one moment of virtual time.
             on_progress: Some(Box::new(move || pulse.beat())),
             ..Settings::default()

@@ -140,13 +140,16 @@ impl Attributes {
 
 /// Empty after an error.
 fn read_attribute(read: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> Vec<u8> {
-    // An empty buffer asks for the length.
-    let mut buffer = vec![0; read(&mut []).unwrap_or(0)];
-    if !buffer.is_empty() {
-        let length = read(&mut buffer).unwrap_or(0);
-        buffer.truncate(length);
-    }
-    buffer
+    /// Most files have no attributes, and a database has thousands of files.
+    const BYTES_USUAL: usize = 256;
+    /// `XATTR_SIZE_MAX` and `XATTR_LIST_MAX` of Linux.
+    const BYTES_MAX: usize = 64 << 10;
+
+    let read_up_to = |bytes| {
+        let mut buffer = vec![0; bytes];
+        read(&mut buffer).map(|length| buffer[..length].to_vec())
+    };
+    read_up_to(BYTES_USUAL).or_else(|_| read_up_to(BYTES_MAX)).unwrap_or_default()
 }
 
 impl Item {

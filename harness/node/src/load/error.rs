@@ -9,7 +9,6 @@ use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
 
 use super::requests::RowsError;
-use crate::world::{Cause, NodeError};
 
 /// Why a load has no figures: the run proves nothing about speed.
 #[derive(Debug, Error)]
@@ -89,11 +88,4 @@ pub(crate) enum InputError {
     File { path: String, why: RowsError },
     #[error("no request was sent to {name}: {why}")]
     Server { name: String, why: io::Error },
-}
-
-impl From<LoadError> for NodeError {
-    fn from(error: LoadError) -> Self {
-        let cause = if matches!(error, LoadError::Input(_)) { Cause::Refused } else { Cause::Other };
-        Self::with_cause(cause, error)
-    }
 }

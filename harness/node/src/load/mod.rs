@@ -33,6 +33,7 @@ mod tail;
 mod tests;
 mod trial;
 
+pub(crate) use error::LoadError;
 pub(crate) use meter::Meter;
 pub use nodes::merge_nodes;
 pub(crate) use requests::{LoadStates, Requester};

@@ -5,6 +5,8 @@ use std::fmt::Display;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::load::LoadError;
+
 /// Why a node did not do what it was asked, or was not started or stopped.
 #[derive(Debug, Clone, Error, Serialize, Deserialize)]
 #[error("{message}")]
@@ -51,6 +53,13 @@ impl NodeError {
     /// The node ended before it replied.
     pub(crate) fn gone() -> Self {
         Self::with_cause(Cause::Gone, "the node ended before it replied")
+    }
+}
+
+impl From<LoadError> for NodeError {
+    fn from(error: LoadError) -> Self {
+        let cause = if matches!(error, LoadError::Input(_)) { Cause::Refused } else { Cause::Other };
+        Self::with_cause(cause, error)
     }
 }
 

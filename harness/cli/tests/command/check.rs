@@ -81,7 +81,8 @@ fn page(name: &str) -> String {
 
 #[test]
 fn the_reference_names_every_key_word_behaviour_and_field() {
-    let text = REFERENCE.map(page).concat() + &page("CONDITIONS.md") + &page("PROGRAMS.md");
+    let others = ["CONDITIONS.md", "CONSISTENCY.md", "LINEARIZABILITY.md", "PROGRAMS.md"];
+    let text = REFERENCE.map(page).concat() + &others.map(page).concat();
     let variables = ["nodes", "names", "received", "steps", "downs", "faults", "loads"];
     let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));
     let mut words: BTreeSet<String> = fields.chain(scenario::behaviours()).map(str::to_owned).collect();

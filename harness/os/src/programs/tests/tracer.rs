@@ -179,11 +179,8 @@ fn a_signal_reaches_the_group_of_a_command_and_a_shutdown_leaves_no_process() {
     rig.programs.shut_down();
     let flags = libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: the status may be null.
-    assert_eq!(
-        unsafe { libc::waitpid(-1, std::ptr::null_mut(), flags) },
-        -1,
-        "no child and no tracee is left"
-    );
+    let left = unsafe { libc::waitpid(-1, std::ptr::null_mut(), flags) };
+    assert_eq!(left, -1, "no child and no tracee is left");
     assert!(rig.programs.executables().iter().any(|it| it.ends_with("setsid")));
 }
 

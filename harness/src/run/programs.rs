@@ -10,6 +10,7 @@ use std::sync::Arc;
 use regatta_node::world::{Pulse, SetUps, Sim};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
+use regatta_scenario::model::{Load, ValueSource};
 
 use super::limits::{self, LIMIT};
 use super::play::{STANDSTILL, STANDSTILL_MIN};
@@ -55,7 +56,9 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
         report.artifacts.get_or_insert_default();
     }
     if let Some(artifacts) = &mut report.artifacts {
-        artifacts.files.insert(CALLS.to_owned(), programs.tracer().trace());
+        let calls = programs.tracer().trace();
+        let calls = if has_secrets(&report.scenario) { without_data(&calls) } else { calls };
+        artifacts.files.insert(CALLS.to_owned(), calls);
         artifacts.dependencies = programs.dependencies();
     }
 }
@@ -114,6 +117,25 @@ pub(crate) fn changed<'a>(then: &'a BTreeMap<String, String>, now: &RunReport) -
         .partition(|name| artifacts.dependencies.contains_key(*name));
     // A changed program may need other files, which then are only a consequence.
     if changed.is_empty() { unused } else { changed }
+}
+
+/// Whether a load logs in, keeps a value, or sends a value from the environment.
+fn has_secrets(scenario: &Scenario) -> bool {
+    scenario.loads.iter().filter_map(Load::http).any(|http| {
+        !http.login.is_empty()
+            || http.requests().any(|request| !request.keep.is_empty())
+            || !http.names_in(ValueSource::Environment).is_empty()
+    })
+}
+
+/// Removes the quoted bytes and paths from each call. A program may pass a secret on in pieces, or in any encoding, so a search
+/// for its text would miss it.
+fn without_data(calls: &str) -> String {
+    let lines = calls.lines().map(|line| match line.split_once(" \"").zip(line.rsplit_once('"')) {
+        Some(((call, _), (_, digest))) => format!("{call} (hidden){}\n", digest.trim_start_matches('.')),
+        None => format!("{line}\n"),
+    });
+    lines.collect()
 }
 
 fn calls(artifacts: Option<&Artifacts>) -> &str {

@@ -9,6 +9,7 @@ use regatta_scenario::document::explore::{self, UnjudgedCheck};
 use regatta_scenario::swarm::{ANSWERS_AGAIN, NO_PANIC};
 use regatta_text::plural;
 
+use super::failed_faults::FailedFaults;
 use super::remarks::Remarks;
 use super::source::Source;
 use crate::run::{RunReport, Skip, Undone, finding_about};
@@ -29,6 +30,7 @@ pub(super) struct Coverage {
     runs_with_added_faults: u64,
     /// In how many runs a `run` step has not succeeded, by its name and the reason.
     undone: BTreeMap<(String, Undone), u64>,
+    failed_faults: FailedFaults,
     notes: Remarks,
     warnings: Remarks,
     /// The first note of any run that says why power cuts were turned off.
@@ -91,6 +93,7 @@ impl Coverage {
             }
         }
 
+        self.failed_faults.add(report, seed);
         if self.not_cut.is_none() {
             self.not_cut = report.notes.iter().find(|note| note.starts_with(NOT_CUT)).cloned();
         }
@@ -146,6 +149,7 @@ impl Coverage {
         shown.notes = self.notes.shown();
         shown.notes.extend(self.not_cut.clone().or_else(|| source.untested_files()));
         shown.warnings = self.warnings.shown();
+        shown.warnings.extend(self.failed_faults.warnings());
         if self.runs_with_added_faults > 0 && self.runs_with_faults == 0 {
             shown.warnings.push(format!(
                 "no added fault has reached anything in {}; explore more seeds or other `--faults`, \

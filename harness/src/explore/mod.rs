@@ -10,11 +10,13 @@
 //! | `search` | runs seeds on all cores, until the time or the seeds are used up |
 //! | `tally` | counts runs and situations, and groups equal findings |
 //! | `coverage` | counts which checks the runs have judged |
+//! | `failed_faults` | notices a command that is a fault, and never succeeds |
 //! | `known` | counts the runs that have met a known bug |
 //! | `keep` | writes each finding as a file, shrunk, with the folder of its run |
 
 mod coverage;
 mod excuses;
+mod failed_faults;
 mod keep;
 mod known;
 mod rehearsal;

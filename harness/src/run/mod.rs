@@ -22,6 +22,7 @@ mod verdict;
 mod watchdog;
 
 pub(crate) use bugs::{Signature, line_to_set_aside};
+pub(crate) use inject::FAULT_FAILED;
 pub(crate) use limits::LIMIT;
 pub(crate) use many::{DIGEST, panic_text, simulate_if_asked};
 pub use many::{Job, Progress, run_all};

@@ -53,6 +53,28 @@ fn with_down_the_commands_run_between_two_starts_and_a_stopped_node_stays_down()
 }
 
 #[test]
+fn a_node_starts_only_after_the_undo_whatever_else_would_start_it() {
+    let strike = step("fault = { command = 'it', seed = 1 }");
+    let outlasts = |other: &str| {
+        step(&format!("fault = {{ id = 'other', {other} }}"))
+            + &strike
+            + &step("heal = 'other'")
+            + &step("await = '!nodes[0].running'")
+            + HEAL
+    };
+    let file = with_fault(&format!("on = 'n1'\ndown = true\n{LOGS}"))
+        + "[command_faults.second]\non = 'n1'\ndown = true\ncommand = ['true']\n";
+    for steps in [
+        outlasts("crash = 'n1'"),
+        outlasts("command = 'second'"),
+        strike.clone() + &step("restart = { node = 'n1' }"),
+        step("kill = { node = 'n1' }") + &strike + &step("start = { node = 'n1' }"),
+    ] {
+        ends_with(&(file.clone() + &steps + &has_logged("n1", "start do 1 undo 1 start")), 0, &[]);
+    }
+}
+
+#[test]
 fn each_strike_has_another_seed() {
     let file = with_fault("on = 'n1'\ncommand = ['mkdir', '{{seed}}']") + STRIKE + STRIKE;
     ends_with(&(file + &once("n1", "test $(ls -d [0-9]* | wc -l) = 2")), 0, &[]);
@@ -117,4 +139,16 @@ fn explore_schedules_a_command_and_the_shrunk_file_replays_it() {
     assert_eq!(folder.regatta(["run", "shrunk.toml"]).code, Some(1));
     let again = folder.regatta(["replay"]);
     assert!(again.code == Some(1) && again.text.contains("as recorded: the same run"), "{}", again.text);
+}
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn explore_warns_of_a_command_that_never_succeeds() {
+    let folder = Folder::new();
+    for (command, warns) in [("false", true), ("no-such-tool", true), ("true", false)] {
+        let file = with_fault(&format!("on = 'n1'\ncommand = ['{command}']")) + &step("sleep = '1s'");
+        folder.write("it.toml", format!("worlds = ['sim']\ncalm = '1s'\n{file}"));
+        let ended = folder.regatta(["explore", "it.toml", "--seeds=1..3", "--faults=command", "--jobs=1"]);
+        assert_eq!(ended.text.contains("`it` has never succeeded"), warns, "{}", ended.text);
+    }
 }

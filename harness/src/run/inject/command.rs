@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_node::fault::network::Key;
-use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand};
+use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand, NodeError};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{CommandFault, Fault, FaultKind, NodeFault, PROGRAM_SEEDS};
 use regatta_scenario::random::Random;
@@ -23,6 +23,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::injector::FaultInjector;
 use crate::run::session::{FaultOrigin, StepError, finding};
 
+/// What follows the name of a fault in the warning that its command has failed.
+pub(crate) const FAULT_FAILED: &str = "has failed, and may have had an effect";
 /// The pause before `undo` is tried again. An attempt on a node that is down starts a machine.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
 
@@ -35,6 +37,16 @@ struct Latest {
     /// How often the definition has struck.
     count: u64,
     phase: watch::Sender<Phase>,
+    /// The nodes that it keeps down until after `undo`.
+    held: BTreeMap<String, Afterwards>,
+}
+
+/// What becomes of a node when a strike no longer keeps it down.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Afterwards {
+    /// A step or another fault has ended the node, and decides when it starts.
+    StaysDown,
+    Starts,
 }
 
 /// How far a strike has come. It only advances.
@@ -58,8 +70,6 @@ struct Strike {
     struck: Vec<String>,
     /// The node on which it has failed, and may have had an effect.
     in_doubt: Option<String>,
-    /// The nodes that this strike has ended, and must start again.
-    crashed: Vec<String>,
 }
 
 /// Why an attempt has not succeeded.
@@ -74,6 +84,25 @@ impl CommandStrikes {
     pub(super) fn end(&self, key: Key) -> bool {
         let all = self.0.lock();
         all.values().find(|it| it.key == key).inspect(|it| advance(&it.phase, Phase::Ending)).is_some()
+    }
+
+    /// Decides for a node, and returns the strikes that keep it down.
+    fn decide(&self, node: &str, afterwards: Afterwards) -> Vec<Key> {
+        let mut all = self.0.lock();
+        let holders = all.values_mut().filter_map(|strike| {
+            *strike.held.get_mut(node)? = afterwards;
+            Some(strike.key)
+        });
+        holders.collect()
+    }
+
+    fn will_start(&self, node: &str) -> bool {
+        self.0.lock().values().any(|strike| strike.held.get(node) == Some(&Afterwards::Starts))
+    }
+
+    /// Takes the nodes that the strike of this definition keeps down.
+    fn release(&self, index: usize) -> BTreeMap<String, Afterwards> {
+        self.0.lock().get_mut(&index).map(|strike| std::mem::take(&mut strike.held)).unwrap_or_default()
     }
 
     /// Waits until each of the chosen strikes holds or is over.
@@ -106,6 +135,23 @@ impl FaultInjector {
         self.commands.settle(|_| true).await;
     }
 
+    /// Starts a node at the end of a fault. If a command keeps the node down, it starts after that command's `undo`.
+    pub(super) async fn start_after_fault(&self, node: &str) -> Result<(), NodeError> {
+        if self.commands.decide(node, Afterwards::Starts).is_empty() {
+            self.session.cluster.start_unless_running(node).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the commands that keep a node down, so that a step can start the node.
+    pub(crate) async fn free_for_start(&self, node: &str) {
+        let holders = self.commands.decide(node, Afterwards::StaysDown);
+        for key in &holders {
+            self.commands.end(*key);
+        }
+        self.commands.settle(|key| holders.contains(&key)).await;
+    }
+
     /// Gives a fault its seed, and records its start.
     fn register(self: &Arc<Self>, fault: &mut Fault, origin: FaultOrigin) -> Result<Strike, StepError> {
         let FaultKind::Nodes(NodeFault::Command { index, seed, .. }, _) = &mut fault.kind else {
@@ -125,7 +171,9 @@ impl FaultInjector {
         let seed = *seed.get_or_insert_with(|| random.below(PROGRAM_SEEDS));
         let key = self.mark_started(fault, origin);
         let phase = watch::Sender::new(Phase::Beginning);
-        latest.insert(index, Latest { key, count, phase: phase.clone() });
+        let held = fault.kind.nodes().iter().filter(|_| defined.is_down);
+        let held = held.map(|node| (node.clone(), Afterwards::StaysDown)).collect();
+        latest.insert(index, Latest { key, count, phase: phase.clone(), held });
         Ok(Strike {
             injector: self.clone(),
             key,
@@ -134,7 +182,6 @@ impl FaultInjector {
             phase,
             struck: Vec::new(),
             in_doubt: None,
-            crashed: Vec::new(),
         })
     }
 }
@@ -186,7 +233,7 @@ impl Strike {
                 session.find(finding(Outcome::Invalid, self.what(), why))
             }
             Failure::Command(NoAnswer::Failed(why)) => {
-                session.warn(format!("the {} has failed, and may have had an effect: {why}", self.what()));
+                session.warn(format!("the {} {FAULT_FAILED}: {why}", self.what()));
             }
         }
     }
@@ -207,25 +254,27 @@ impl Strike {
         }
     }
 
-    async fn restore(&mut self) {
+    async fn restore(&self) {
         if self.fault.undo.is_some() {
-            for node in self.struck.clone().into_iter().chain(self.in_doubt.clone()) {
-                if let Err(failure) = self.undo(&node).await {
-                    self.report_undo(&node, failure);
+            for node in self.struck.iter().chain(&self.in_doubt) {
+                if let Err(failure) = self.undo(node).await {
+                    self.report_undo(node, failure);
                 }
             }
         }
 
         let session = &self.injector.session;
-        for node in &self.crashed {
-            if let Err(error) = session.cluster.start_unless_running(node).await {
+        for (node, afterwards) in self.injector.commands.release(self.attempt.index) {
+            if afterwards == Afterwards::Starts
+                && let Err(error) = self.injector.start_after_fault(&node).await
+            {
                 session.find(finding(Outcome::Invalid, self.what(), error.message));
             }
         }
     }
 
     /// Repeats `undo` until it succeeds. Its time runs only once other faults have ended, or will no longer be waited for.
-    async fn undo(&mut self, node: &str) -> Result<(), Failure> {
+    async fn undo(&self, node: &str) -> Result<(), Failure> {
         let mut since = Instant::now();
         loop {
             let is_excused = self.meets_other_faults() && !*self.injector.over.borrow();
@@ -251,7 +300,8 @@ impl Strike {
                 .warn(format!("the `undo` of the {} has failed, as its command had: {why}", self.what()));
         }
 
-        let mut others = session.scenario.nodes.iter().filter(|it| !self.crashed.contains(&it.name));
+        let mut others =
+            session.scenario.nodes.iter().filter(|it| !self.injector.commands.will_start(&it.name));
         let is_calm =
             !self.meets_other_faults() && others.all(|it| session.cluster.unpaused(&it.name).is_ok());
         let outcome = if is_refused && is_calm { Outcome::Fail } else { Outcome::Invalid };
@@ -260,13 +310,13 @@ impl Strike {
         session.find(found);
     }
 
-    async fn attempt_on(&mut self, node: &str, attempt: FaultAttempt) -> Result<(), Failure> {
+    async fn attempt_on(&self, node: &str, attempt: FaultAttempt) -> Result<(), Failure> {
         let session = &self.injector.session;
         let command = NodeCommand::RunFault(attempt);
         let reply: Result<(), NoAnswer> = if self.fault.is_down {
             // A node that is down already stays so until the step or fault that has ended it starts it again.
             if session.kill(node).await.is_ok() {
-                self.crashed.push(node.to_owned());
+                self.injector.commands.decide(node, Afterwards::Starts);
             }
             let reply = session.cluster.ask_while_down(node, command).await;
             session.keep_output(attempt.command_of(), node);

@@ -150,7 +150,7 @@ impl FaultInjector {
             match fault {
                 // While these wait for their turn at the node, a step or another fault may end or start it.
                 NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
-                _ if is_crash && !runs => cluster.start_unless_running(node).await?,
+                _ if is_crash && !runs => self.start_after_fault(node).await?,
                 NodeFault::DiskFull { restarts } => {
                     self.repair_disk(node, DiskFault::DiskFull, restarts).await?;
                 }
@@ -187,7 +187,7 @@ impl FaultInjector {
 
         // A node that is down stays so until the step or fault that has ended it starts it again.
         if restarts && has_refused && self.session.kill(node).await.is_ok() {
-            self.session.cluster.start_unless_running(node).await?;
+            self.start_after_fault(node).await?;
         }
         Ok(())
     }

@@ -7,4 +7,5 @@ mod injector;
 mod nemesis;
 
 pub(crate) use aim::WRITE_WITHIN;
+pub(crate) use command::FAULT_FAILED;
 pub(crate) use injector::{FaultInjector, rule_of};

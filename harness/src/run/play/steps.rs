@@ -87,7 +87,12 @@ impl ScenarioRunner {
     async fn act(&self, index: usize, action: &Action, within: Duration) -> Result<Done, StepError> {
         let (session, cluster) = (&self.session, &self.session.cluster);
         match action {
-            Action::Start(nodes) => cluster.start_all(nodes.iter().map(String::as_str)).await?,
+            Action::Start(nodes) => {
+                for node in nodes {
+                    self.injector.free_for_start(node).await;
+                }
+                cluster.start_all(nodes.iter().map(String::as_str)).await?;
+            }
             Action::Kill(nodes) => {
                 for node in session.targets(nodes)? {
                     session.kill_in_step(index, &node).await?;
@@ -95,6 +100,7 @@ impl ScenarioRunner {
             }
             Action::Restart(nodes) => {
                 for node in session.targets(nodes)? {
+                    self.injector.free_for_start(&node).await;
                     if cluster.is_running(&node) {
                         session.kill_in_step(index, &node).await?;
                     }

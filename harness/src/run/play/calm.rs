@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
 use crate::run::session::finding;
-use crate::run::verdict::{failed_service, is_judged};
+use crate::run::verdict::{failed_service, is_judged, time_to_recover};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
 /// timeout.
@@ -17,7 +17,7 @@ const SETTLED_FOR: Duration = Duration::from_secs(10);
 /// How often the end state is evaluated.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How often the history is searched for an answer, which reads all of its events.
+/// How often the history is searched for an answer or a restart, which reads all of its events.
 const LOOK_FOR_ANSWERS_EVERY: Duration = Duration::from_secs(2);
 
 impl ScenarioRunner {
@@ -47,6 +47,7 @@ impl ScenarioRunner {
                 self.clients_that_ask_are_answered(begun_ns).await;
             }
             self.end_state_has_held(session.scenario.settled_for.unwrap_or(SETTLED_FOR)).await;
+            self.restarted_programs_stay_up().await;
             self.clients_that_ask_are_answered(begun_ns).await;
         };
         // What does not hold then is a finding of its expectation.
@@ -61,6 +62,17 @@ impl ScenarioRunner {
             }
         };
         let _late = timeout(within, holds).await;
+    }
+
+    /// A loop of crashes shows only after several restarts, which can take longer than all else that is awaited.
+    async fn restarted_programs_stay_up(&self) {
+        loop {
+            let left = time_to_recover(&self.session);
+            if left.is_zero() || failed_service(&self.session).is_some() {
+                return;
+            }
+            sleep(left.min(LOOK_FOR_ANSWERS_EVERY)).await;
+        }
     }
 
     async fn end_state_has_held(&self, time: Duration) {

@@ -35,6 +35,6 @@ pub(crate) use judge::{
 pub(crate) use recovery::HALF_RECOVERED;
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
-pub(crate) use restarts::RESTARTED;
+pub(crate) use restarts::{RESTARTED, time_to_recover};
 pub(crate) use skipped::{Skip, finding_about};
 pub(crate) use undone::Undone;

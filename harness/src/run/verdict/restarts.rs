@@ -29,8 +29,7 @@ struct Life {
 /// The first program that has ended too often in a row.
 pub(super) fn crash_loop(session: &Session) -> Option<Finding> {
     let lives = Some(lives(session)).filter(|all| !all.is_empty())?;
-    let faults = session.faults.records().into_values();
-    let faults: Vec<_> = faults.map(|it| it.started..it.ended.unwrap_or(Duration::MAX)).collect();
+    let faults = times_of_faults(session);
 
     let loops = session.scenario.programs().filter_map(|(process, program)| {
         let limit = program.restart?.limit;
@@ -46,13 +45,41 @@ pub(super) fn crash_loop(session: &Session) -> Option<Finding> {
     Some(Finding { values: Some(values), ..finding(Outcome::Fail, EXITED, "a service crashes in a loop") })
 }
 
+/// How long it takes until each restarted program has recovered, unless a program ends again.
+pub(crate) fn time_to_recover(session: &Session) -> Duration {
+    lives(session).iter().map(|(label, lives)| time_left(session, label, lives)).max().unwrap_or_default()
+}
+
 /// Says how often each program was restarted, because a restart can hide a bug.
 pub(super) fn note_restarts(session: &Session) {
     for (label, lives) in lives(session) {
         let last = lives.last().and_then(|life| life.end.lines().next()).unwrap_or_default();
         let count = plural(lives.len(), "restart");
         session.note(format!("{RESTARTED} {count}: `{}`; the last time, {last}", name_text(&label)));
+
+        let last_two = &lives[lives.len().saturating_sub(2)..];
+        if beyond_limit(last_two, &times_of_faults(session), 1).is_some()
+            && !time_left(session, &label, &lives).is_zero()
+            && !session.has_findings()
+        {
+            session.warn(format!(
+                "`{}` may crash in a loop, but the run has ended too early to tell; give it more time with `calm`",
+                name_text(&label)
+            ));
+        }
     }
+}
+
+/// The time for which a program must still run to have recovered.
+fn time_left(session: &Session, label: &str, lives: &[Life]) -> Duration {
+    let program = session.scenario.programs().find(|(process, _)| process.label == label);
+    let pause = program.and_then(|(_, program)| program.restart).map_or(Duration::ZERO, |it| it.after);
+    let ended = lives.last().map_or(Duration::ZERO, |life| life.time.end);
+    (ended + RECOVERED_AFTER).saturating_add(pause).saturating_sub(session.points.now())
+}
+
+fn times_of_faults(session: &Session) -> Vec<Range<Duration>> {
+    session.faults.records().into_values().map(|it| it.started..it.ended.unwrap_or(Duration::MAX)).collect()
 }
 
 /// By the label of their program, in order.

@@ -223,3 +223,24 @@ fn an_audit_cannot_count_a_request_that_no_load_has() {
     folder.write("it.toml", AUDITED.replace("COUNT", "2").replace("add.sent", "sub.sent"));
     assert_ends(&folder.regatta(["check", "it.toml"]), 65, "no load `it` with a request `sub`");
 }
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn an_audit_of_requests_that_were_all_refused_proves_nothing() {
+    let folder = Folder::new();
+    folder.write(
+        "it.toml",
+        "about = 'x'\nworlds = ['sim']\ncalm = '1s'\ntolerate = ['failed-steps']
+        node = [{ name = 'web' }, { name = 'user' }]\nstep = [{ load = 'it' }]
+        process = [{ on = 'web', command = ['sleep', '600'] }]
+        expect = [{ id = 'audit', run = { on = 'web', command = ['test', '0', '-ge', '{{loads.it.add.accepted}}'] } }]
+        [[load]]\nid = 'it'\nfrom = 'user'\nmodel = 'open'\nrate = 5
+        http = { to = 'web', port = 80, name = 'add', path = '/' }",
+    );
+    assert_ends(&folder.regatta(["run", "it.toml"]), 2, "no request that the command counts");
+    assert_ends(
+        &folder.regatta(["explore", "it.toml", "--seeds=1..3", "--faults=crash", "--jobs=1"]),
+        2,
+        "not judged",
+    );
+}

@@ -116,6 +116,9 @@ impl<'a> Checks<'a> {
                     let why = why.as_deref().unwrap_or("no client has printed an operation");
                     Checked::Vacuous(format!("the command has read an empty history: {why}"))
                 }
+                Checked::Held(_) if command::has_nothing_to_audit(self.session, run) => Checked::Vacuous(
+                    "no request that the command counts is known to have got an accepted status".to_owned(),
+                ),
                 checked => checked,
             },
             Rule::Always(condition)

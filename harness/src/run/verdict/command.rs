@@ -3,7 +3,7 @@
 use regatta_node::world::NoAnswer;
 use regatta_scenario::document::evidence::Examined;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::Expectation;
+use regatta_scenario::model::{Expectation, RequestCount, RunCommand};
 use regatta_text::name_text;
 
 use super::grounds::Checked;
@@ -16,6 +16,16 @@ pub(super) fn check(session: &Session, expectation: &Expectation) -> Checked {
         Some(Err(found)) => found.clone().into(),
         None => Checked::CutShort,
     }
+}
+
+/// Whether a command reads counts of requests, of which none was accepted. An empty database passes such an audit.
+pub(super) fn has_nothing_to_audit(session: &Session, run: &RunCommand) -> bool {
+    let results = session.results.lock();
+    let accepted = run.counted_requests().map(|(load, name)| {
+        let total = results.request_totals.get(load).and_then(|totals| totals.get(name));
+        total.map_or(0, |total| total.count(RequestCount::Accepted))
+    });
+    accepted.max() == Some(0)
 }
 
 /// Shows the end of the standard error of the expectation with this index. A pipe succeeds even if its first command fails.

@@ -22,25 +22,41 @@ pub(super) fn below(waiter: u32, counts_node: bool) -> Usage {
     const NODE: u32 = 2;
 
     let outer_pids = descendants(waiter);
-    let mut usage = Usage::default();
     // The waiter shares the node's mounts.
-    for entry in fs::read_dir(format!("/proc/{waiter}/root/proc")).into_iter().flatten().flatten() {
-        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
-            continue;
-        };
-        let Some((own, of_children)) = times(&entry.path()) else { continue };
+    let root = std::path::PathBuf::from(format!("/proc/{waiter}/root/proc"));
+    let folder = |pid: u32| root.join(pid.to_string());
+    let pids = || -> Vec<u32> {
+        let entries = fs::read_dir(&root).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+    };
+    let is_of_service = |pid: u32| pid != INIT && (pid != NODE || counts_node);
 
+    let memory_kib =
+        pids().into_iter().filter(|pid| is_of_service(*pid)).filter_map(|pid| memory_kib(&folder(pid))).sum();
+    let time = total_time(pids, |pid| {
+        let (own, of_children) = times(&folder(pid))?;
         // Init inherits the processes whose parents have ended. Those that end below the node are probes and set-ups.
-        if pid != NODE {
-            usage.time += of_children;
-        }
-        if pid != INIT && (pid != NODE || counts_node) {
+        let mut time = if pid == NODE { Duration::ZERO } else { of_children };
+        if is_of_service(pid) {
             // Ticks are too coarse for a short load.
-            usage.time += outer_pids.get(&pid).and_then(|outer| exact_time(*outer)).unwrap_or(own);
-            usage.memory_kib += memory_kib(&entry.path()).unwrap_or(0);
+            time += outer_pids.get(&pid).and_then(|outer| exact_time(*outer)).unwrap_or(own);
         }
-    }
-    usage
+        Some(time)
+    });
+    Usage { time, memory_kib }
+}
+
+/// Adds the times of some processes up, and begins again if a process is gone by its turn.
+///
+/// The time of that process has moved to its parent, which was read before. That is usual at the end of a load: its connections
+/// close, and PostgreSQL has a process for each.
+#[cfg(target_os = "linux")]
+fn total_time(pids: impl Fn() -> Vec<u32>, time_of: impl Fn(u32) -> Option<Duration>) -> Duration {
+    /// Enough for PostgreSQL's default of 100 connections. Processes that keep ending are too short to matter.
+    const ATTEMPTS: usize = 100;
+
+    let whole = (0..ATTEMPTS).find_map(|_| pids().into_iter().map(&time_of).sum::<Option<Duration>>());
+    whole.unwrap_or_else(|| pids().into_iter().filter_map(time_of).sum())
 }
 
 /// The pids that the processes below a waiter have here, by their pids in their namespace. Some kernels list no children.
@@ -99,6 +115,15 @@ const fn exact_time(_: u32) -> Option<Duration> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_time_of_a_child_counts_if_it_ends_just_after_its_parent_was_read() {
+        let is_reaped = std::cell::Cell::new(false);
+        let pids = || if is_reaped.get() { vec![3] } else { vec![3, 4] };
+        let time_of =
+            |pid| (pid == 3).then(|| Duration::from_secs(if is_reaped.replace(true) { 10 } else { 1 }));
+        assert_eq!(total_time(pids, time_of), Duration::from_secs(10));
+    }
 
     #[test]
     fn the_time_of_a_thread_that_has_ended_counts_to_less_than_a_tick() {

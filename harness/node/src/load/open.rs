@@ -236,6 +236,11 @@ pub(super) async fn run(
 /// # Errors
 /// [`LoadError::Late`] if they are not.
 pub(super) fn punctual(trial: &Trial) -> Result<(), LoadError> {
+    // Without a response there is no time to spoil, and the user needs to know why the requests have failed.
+    if trial.whole.is_empty() {
+        return Ok(());
+    }
+
     for quantile in QUANTILES {
         let response = Duration::from_nanos(trial.whole.value_at_quantile(quantile));
         let allowed = response.mul_f64(LATE_SHARE_MAX).max(LATE);

@@ -156,6 +156,15 @@ impl UrlLoad {
                 return Err(format!("the header `{name}` is given twice; join its values").into());
             }
         }
+        // Firewalls for web applications refuse a request without this header.
+        if !headers.keys().any(|name| name.eq_ignore_ascii_case("User-Agent")) {
+            headers.insert("User-Agent".to_owned(), "regatta".into());
+        }
+        // curl reads such a file. Its name would be a body that the user has not meant.
+        if self.body.as_ref().is_some_and(|body| body.starts_with('@')) {
+            return Err("--body does not read `@FILE`; write --body \"$(cat FILE)\"".to_owned().into());
+        }
+
         // In a file, the path would count from the project.
         let ca = self.ca.as_ref().map(std::path::absolute).transpose()?;
 
@@ -163,7 +172,7 @@ impl UrlLoad {
             ("url", Some(url.into())),
             ("connections", Some(self.connections.unwrap_or(CONNECTIONS_DEFAULT).into())),
             ("method", self.method.as_deref().or(self.body.as_ref().map(|_| "POST")).map(Into::into)),
-            ("headers", (!headers.is_empty()).then(|| headers.into())),
+            ("headers", Some(headers.into())),
             ("body", self.body.as_deref().map(Into::into)),
             ("status", (!self.status.is_empty()).then(|| self.status.clone().into())),
             ("check", self.check.as_deref().map(Into::into)),

@@ -75,8 +75,14 @@ pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialErro
         return Err(TrialError::Interrupted);
     }
     if run.outcome != "pass" {
-        let messages: Vec<&str> = run.findings.iter().map(|finding| finding.message.as_str()).collect();
-        return failed(messages.join("; "));
+        let messages = run.findings.iter().map(|found| match &found.values {
+            // `bench URL` has no file that the user could run to see these values.
+            Some(values) if found.what.starts_with("body of ") => {
+                format!("{} {}", found.message, values.replacen('\n', " ", 1).replace('\n', ", "))
+            }
+            _ => found.message.clone(),
+        });
+        return failed(Vec::from_iter(messages).join("; "));
     }
     if run.figures.is_empty() {
         return failed("it measured nothing".to_owned());

@@ -26,7 +26,8 @@ fn server() -> (String, Receiver<String>) {
 }
 
 fn answer(mut stream: &TcpStream, seen: &Sender<String>) -> Option<()> {
-    let body = r#"{"token": "kept-s3cret", "echo": "given-s3cret", "pin": 918273645}"#;
+    let body =
+        r#"{"token": "kept-s3cret", "echo": "given-s3cret", "pin": 918273645, "id": 18446744073709551615}"#;
     let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     BufReader::new(stream).lines().map_while(Result::ok).try_for_each(|line| {
         if line.is_empty() { stream.write_all(response.as_bytes()).ok() } else { seen.send(line).ok() }
@@ -90,6 +91,7 @@ fn wrong_options_are_refused_before_any_request() {
     for (arguments, text) in [
         (["scenarios", "--rate=5"], "need a URL"),
         ([&url, "scenarios"], "either one URL"),
+        ([&url, "--body=@order.json"], "$(cat FILE)"),
         ([&url, "--header=Token"], "NAME: VALUE"),
         ([&url, "--check=boddy.ok"], "did you mean `body`?"),
         ([&url.replace("//", "//ann:word@"), "--rate=5"], "a password in a URL"),
@@ -167,4 +169,56 @@ fn secrets_reach_the_server_and_no_report_or_stored_file() {
         let written = format!("{output:?}{}", all_text(folder.path()));
         assert!(!written.contains("s3cret") && !written.contains("918273645"), "{written}");
     }
+}
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn the_system_calls_of_a_program_do_not_show_the_secret_of_a_load() {
+    let folder = Folder::new();
+    let program = "[[process]]\non = 'user'\ncommand = ['sh', '-c', 'printf s3%s cret > token; exit 1']";
+    for (path, is_shown) in [("/{{env.PATH}}", false), ("/", true)] {
+        let load = scenario("messages = 1", &format!("to = 'user'\nport = 80\npath = '{path}'\n{program}"));
+        folder.write(
+            "it.toml",
+            load.replace("'inproc', 'process', ", "").replace("step = [", "step = [{ sleep = '1s' }, "),
+        );
+        let ended = folder.regatta(["run", "it.toml", "--report=runs"]);
+        assert!(ended.text.contains("exit status: 1"), "{}", ended.text);
+        assert_eq!(all_text(&folder.path().join("runs")).contains("s3cret"), is_shown, "{path}");
+    }
+}
+
+#[test]
+fn values_reach_the_server_as_they_were_given() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    folder.write("rows.jsonl", r#"{"name": "Zoë", "id": 123456789012345678901234}"#);
+    let requests = "data = 'rows.jsonl'\npath = '/{{kept.id}}/{{row.id}}'\nheaders.Name = '{{user.name}}'
+        users = 'rows.jsonl'\nlogin = { name = 'login', path = '/', keep.id = 'body.id' }";
+    let run = |check: &str| {
+        folder.write(
+            "it.toml",
+            scenario("messages = 1", &format!("url = '{url}'\n{requests}\ncheck = '{check}'")),
+        );
+        folder.regatta(["run", "it.toml"])
+    };
+
+    assert_ends(&run("body.id == kept.id && double(body.id) > 0.0 && [body].all(user, user.pin > 0)"), 0, "");
+    let seen: String = lines.try_iter().collect();
+    assert!(
+        seen.contains("/18446744073709551615/123456789012345678901234 ") && seen.contains("Zoë"),
+        "{seen}"
+    );
+
+    // The mistake is the file's, and not the server's.
+    assert_ends(&run("body.id != row.Id"), 2, "no row has the column `Id`");
+}
+
+#[test]
+fn bench_names_itself_and_says_what_is_wrong_with_a_body() {
+    let (url, lines) = server();
+    let ended =
+        Folder::new().regatta(["bench", &url, "--rounds=1", "--duration=200ms", "--check=body.pin == 1"]);
+    assert_ends(&ended, 2, "body.pin is 918273645");
+    assert!(lines.try_iter().any(|line| line == "User-Agent: regatta"));
 }

@@ -22,7 +22,7 @@ pub const OF_MAILBOXES: &[&str] = &["messages_dropped", "mailbox"];
 
 impl Condition {
     /// Each chain of a variable with its fields and indexes: `nodes[0].view` gives `nodes`, `0` and `view`. A part that is
-    /// computed is empty.
+    /// computed is empty, and so is the variable of a macro.
     #[doc(hidden)]
     #[must_use]
     pub fn reads(&self) -> Vec<Vec<String>> {
@@ -58,7 +58,15 @@ impl Condition {
             Kind::Not(operand) | Kind::Negate(operand) => vec![operand],
             Kind::Binary(_, left, right) => vec![left, right],
             Kind::Conditional(test, yes, no) => vec![test, yes, no],
-            Kind::Macro(each) => [&each.range, &each.body].into_iter().chain(&each.only_if).collect(),
+            Kind::Macro(each) => {
+                self.collect(&each.range, chains);
+                let first = chains.len();
+                std::iter::once(&each.body).chain(&each.only_if).for_each(|part| self.collect(part, chains));
+                // In `body.all(user, user.id > 0)`, `user` is an element, and not the variable with that name.
+                let heads = chains[first..].iter_mut().map(|chain| &mut chain[0]);
+                heads.filter(|head| **head == each.variable).for_each(String::clear);
+                Vec::new()
+            }
         };
         inner.into_iter().for_each(|part| self.collect(part, chains));
         vec![String::new()]

@@ -76,6 +76,7 @@ async fn answer(
         "/items" | "/orders" | "/receipt" if !is_known => StatusCode::UNAUTHORIZED.into_response(),
         "/orders" if shop.flaw == "sheds" && count > 100 => StatusCode::SERVICE_UNAVAILABLE.into_response(),
         "/orders" if shop.flaw == "apologises" => "sorry".into_response(),
+        "/orders" if shop.flaw == "compresses" => ([("Content-Encoding", "gzip")], "?").into_response(),
         "/orders" => ([("ETag", count.to_string())], json!({ "id": count }).to_string()).into_response(),
         "/receipt" => {
             let id = if shop.flaw == "confuses" && count < 50 { "-1" } else { uri.query().expect("an id") };
@@ -174,9 +175,11 @@ fn a_refused_request_is_an_error_that_ends_its_sequence_and_is_no_finding() {
 
 #[test]
 fn a_wrong_body_is_a_finding_and_no_error_even_in_the_warm_up() {
-    for (flaw, what, value) in
-        [("confuses", "body of `receipt`", "body.id is -1"), ("apologises", "body of `order`", "no JSON")]
-    {
+    for (flaw, what, value) in [
+        ("confuses", "body of `receipt`", "body.id is -1"),
+        ("apologises", "body of `order`", "no JSON"),
+        ("compresses", "body of `order`", "is compressed"),
+    ] {
         let (report, _) = run(flaw, &format!("{OPEN}\nwarmup = '1s'"), SHOPPING);
         let [found] = &report.findings[..] else { panic!("{:#?}", report.findings) };
 

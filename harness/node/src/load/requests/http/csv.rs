@@ -36,7 +36,7 @@ pub(super) fn records(text: &str) -> Result<Vec<Record>, RowsError> {
             _ if ends_line => {
                 record.fields.push(take(&mut field));
                 let whole = std::mem::replace(&mut record, Record { line, fields: Vec::new() });
-                records.extend(whole.fields.iter().any(|field| !field.is_empty()).then_some(whole));
+                records.extend(whole.fields.iter().any(|field| !field.trim().is_empty()).then_some(whole));
             }
             '\r' => {}
             _ if character == separator => record.fields.push(take(&mut field)),
@@ -48,7 +48,7 @@ pub(super) fn records(text: &str) -> Result<Vec<Record>, RowsError> {
 
 /// The most frequent separator in the first line. Where numbers have a decimal comma, spreadsheets use a semicolon.
 fn separator(text: &str) -> char {
-    let unquoted = text.trim_start_matches(['\r', '\n']).split('"').step_by(2).flat_map(str::chars);
+    let unquoted = text.trim_start_matches(['\r', '\n', ' ']).split('"').step_by(2).flat_map(str::chars);
     let first_line: String = unquoted.take_while(|it| !"\r\n".contains(*it)).collect();
     // Among equals, the last one wins.
     ['\t', ';', ','].into_iter().max_by_key(|it| first_line.matches(*it).count()).expect("there are three")

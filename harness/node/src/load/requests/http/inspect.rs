@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::HeaderMap;
-use hyper::header::SET_COOKIE;
+use hyper::header::{CONTENT_ENCODING, SET_COOKIE};
 use regatta_scenario::Words;
 use regatta_scenario::condition::value::{self, Value};
 use regatta_scenario::condition::{Condition, Observation, ResponseVariable};
@@ -11,12 +11,16 @@ use regatta_scenario::model::HttpRequest;
 use regatta_text::plural;
 use serde_json::Value as Json;
 
+use super::json;
 use super::template::{Values, text_of};
 use super::totals::WrongBody;
 use crate::http::Reply;
 
 /// A response, as the variables that the expressions of its request read.
-pub(super) struct Inspection(Observation);
+pub(super) struct Inspection {
+    variables: Observation,
+    is_compressed: bool,
+}
 
 /// The expression that a response has not satisfied.
 pub(super) struct Unmet<'a> {
@@ -36,7 +40,7 @@ impl Inspection {
         let variables = variables.iter().filter_map(|variable| {
             let value = match variable {
                 ResponseVariable::Status => value::number(reply.status.into()),
-                ResponseVariable::Body => Value::from(&serde_json::from_slice::<Json>(&reply.body).ok()?),
+                ResponseVariable::Body => Value::from(&json::parse(&reply.body)?),
                 ResponseVariable::Text => value::text(&String::from_utf8_lossy(&reply.body)),
                 ResponseVariable::Headers => headers(&reply.headers),
                 ResponseVariable::Cookies => cookies(&reply.headers),
@@ -48,13 +52,14 @@ impl Inspection {
             };
             Some((variable.name(), value))
         });
-        Self(Observation::of(variables))
+        let is_compressed = reply.headers.get(CONTENT_ENCODING).is_some_and(|it| it != "identity");
+        Self { variables: Observation::of(variables), is_compressed }
     }
 
     /// Checks the response, and adds the values of the request's `keep` to `kept`.
     pub(super) fn apply<'a>(&self, request: &'a HttpRequest, kept: &mut Value) -> Result<(), Unmet<'a>> {
         if let Some(expression) = &request.check {
-            match expression.evaluate(&self.0) {
+            match expression.evaluate(&self.variables) {
                 Ok(true) => {}
                 Ok(false) => return Err(Unmet { expression, how: "is false" }),
                 Err(error) if error.is_too_costly() => {
@@ -65,7 +70,7 @@ impl Inspection {
         }
 
         for (name, expression) in &request.keep {
-            let found = expression.value(&self.0).filter(|found| *found != Value::Null);
+            let found = expression.value(&self.variables).filter(|found| *found != Value::Null);
             let found = found.ok_or(Unmet { expression, how: "has no value to keep" })?;
             let others =
                 entries(kept).filter(|(other, _)| other != name).map(|(other, value)| (other, value.clone()));
@@ -82,12 +87,15 @@ impl Inspection {
         let lines = chains.iter().map(|chain| {
             // A part that is computed is empty.
             let chain = chain.split(String::is_empty).next().unwrap_or_default();
-            let variable = self.0.json(&chain[0]);
+            let variable = self.variables.json(&chain[0]);
             let found = chain[1..].iter().try_fold(&variable, |outer, part| {
                 outer.get(part).or_else(|| outer.get(part.parse::<usize>().ok()?))
             });
 
             let shown = match found {
+                _ if self.is_compressed && matches!(&*chain[0], "body" | "text") => {
+                    "unreadable: the body is compressed; send `Accept-Encoding: identity`".to_owned()
+                }
                 _ if variable.is_null() && chain[0] == "body" => {
                     "missing: the body is null or no JSON".to_owned()
                 }

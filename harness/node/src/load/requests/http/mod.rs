@@ -5,6 +5,7 @@
 //! | `client` | sends logins and sequences |
 //! | `plan` | what lasts for the whole load: its requests, its users and its rows |
 //! | `rows`, `csv` | read the files of users and of data |
+//! | `json` | parses JSON without rounding an id |
 //! | `template` | puts values into a request, so that each stays one value |
 //! | `inspect` | checks a response, and takes the values to keep from it |
 //! | `totals` | counts all requests, for audits and for the verdict on wrong bodies |
@@ -14,6 +15,7 @@
 mod client;
 mod csv;
 mod inspect;
+mod json;
 mod plan;
 mod rows;
 mod template;

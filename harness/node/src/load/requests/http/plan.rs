@@ -5,13 +5,15 @@
 use std::path::Path;
 
 use parking_lot::Mutex;
-use regatta_scenario::condition::ResponseVariable;
+use regatta_scenario::Words;
 use regatta_scenario::condition::value::{self, Value};
+use regatta_scenario::condition::{Condition, ResponseVariable};
 use regatta_scenario::document::RequestTimes;
 use regatta_scenario::model::{HttpRequest, HttpRequests, Users, ValueSource};
 use regatta_scenario::random::Random;
 use regatta_text::{files, name_text};
 
+use super::rows::RowsError;
 use super::template::Template;
 use super::totals::{RequestTotal, RequestTotals};
 use super::{inspect, rows};
@@ -64,6 +66,7 @@ impl Plan {
 
         let read = |path: &Path, source| {
             let rows = rows::read(&files::project().join(path), &given.names_in(source));
+            let rows = rows.and_then(|rows| check_columns(given, source, &rows).map(|()| rows));
             rows.map_err(|why| InputError::File { path: name_text(path), why })
         };
         let users = match &given.users {
@@ -128,4 +131,19 @@ impl Planned {
             total: Mutex::default(),
         }
     }
+}
+
+/// A misspelt column in an expression would pass for a wrong body. Some rows may lack it, because `has` can ask for it.
+fn check_columns(given: &HttpRequests, source: ValueSource, rows: &[Value]) -> Result<(), RowsError> {
+    for chain in given.requests().flat_map(HttpRequest::expressions).flat_map(Condition::reads) {
+        // A name that is computed is empty.
+        if let [variable, column, ..] = &chain[..]
+            && ValueSource::from_name(variable) == Some(source)
+            && !column.is_empty()
+            && rows.iter().all(|row| row.get(column).is_none())
+        {
+            return Err(RowsError::NoColumn(column.clone()));
+        }
+    }
+    Ok(())
 }

@@ -9,6 +9,7 @@ use regatta_scenario::condition::value::{self, Value};
 use thiserror::Error;
 
 use super::csv::{self, Record};
+use super::json;
 
 /// Why a file has no usable rows. No message quotes the file: without a line of names, even the first line has passwords.
 #[derive(Debug, Error)]
@@ -29,6 +30,8 @@ pub(crate) enum RowsError {
         "the row on line {line} needs exactly one column `{name}`; the first line of a CSV file names the columns"
     )]
     Column { line: usize, name: String },
+    #[error("no row has the column `{0}`, which a `check` or `keep` reads; compare their spelling and case")]
+    NoColumn(String),
     #[error("it has no rows")]
     Empty,
 }
@@ -67,8 +70,9 @@ fn decode(bytes: &[u8]) -> Result<String, RowsError> {
 fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
     let lines = (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty());
     let rows = lines.map(|(line, text)| {
-        let object: serde_json::Map<_, _> =
-            serde_json::from_str(text).map_err(|_| RowsError::NoObject { line })?;
+        let Some(serde_json::Value::Object(object)) = json::parse(text.as_bytes()) else {
+            return Err(RowsError::NoObject { line });
+        };
         let names: Vec<String> = object.keys().map(|name| column_name(name)).collect();
         row(line, &names, object.values().map(Value::from), needed)
     });
@@ -127,7 +131,7 @@ mod tests {
         let quoted = "\"Zoë, \"\"Z\"\";\nJr\"";
         let unicode_text = format!("\u{feff}id\tFull Name\r\n1\t{quoted}\r\n2\t007\r\n3\t\r\n");
         for file in [
-            format!("id, Full Name\n1,{quoted}\n2,007\n3").into_bytes(),
+            format!("id, Full Name\n1,{quoted}\n   \n2,007\n3").into_bytes(),
             format!("\u{feff}Full Name,id,,\r\n{quoted},1,,\r\n007,2,,\r\n,3,,\r\n,,,\r\n").into(),
             format!("\"a,b,c\";Full Name\r1,5;{quoted}\r2\";007\r3;\"\"\r").into(),
             format!("sep=|\r\nid|Full Name\r\n1|{quoted}\r\n2|007\r\n3|").into(),

@@ -49,7 +49,7 @@ impl Template {
     pub(super) fn new(request: &HttpRequest) -> Self {
         let header = |(name, value): &(String, Vec<RequestPiece>)| {
             let name: HeaderName = name.parse().expect("the reader of files has checked the name");
-            (name, Part::new(value, Place::Plain, |text| HeaderValue::try_from(text).ok()))
+            (name, Part::new(value, Place::Plain, |text| HeaderValue::try_from(text.into_bytes()).ok()))
         };
         let mut headers: Vec<_> = request.headers.iter().map(header).collect();
         if !request.body.is_empty() && headers.iter().all(|(name, _)| name != CONTENT_TYPE) {

@@ -230,7 +230,7 @@ impl Strike {
         match failure {
             Failure::NotRun(why) => session.faults.miss(fault, why),
             Failure::Command(NoAnswer::Broken(why)) => {
-                session.find(finding(Outcome::Invalid, self.what(), why))
+                session.find(finding(Outcome::Invalid, self.what(), why));
             }
             Failure::Command(NoAnswer::Failed(why)) => {
                 session.warn(format!("the {} {FAULT_FAILED}: {why}", self.what()));

@@ -130,7 +130,7 @@ impl Place {
                 RequestPiece::Key => text += &values.drawn.key.to_string(),
                 RequestPiece::Number => text += &values.drawn.number.to_string(),
                 RequestPiece::Value(source, name) => {
-                    text += &self.escape(values.get(*source, name), is_quoted)
+                    text += &self.escape(values.get(*source, name), is_quoted);
                 }
             }
         }

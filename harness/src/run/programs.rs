@@ -46,6 +46,9 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
             format!("{refusal}\nfree some memory and disk space, or make fewer runs at once with `--jobs`"),
         );
     }
+    if let Some(miss) = programs.missed_fault() {
+        overrule(report, miss);
+    }
 
     report.notes.extend(programs.notes());
     if report.scenario.simulates_programs(report.world) && !report.figures.is_empty() {

@@ -347,7 +347,7 @@ fn explain_unfinished(report: &mut RunReport, context: &RunContext) {
 fn explain_files(report: &mut RunReport, context: &RunContext) {
     report.notes.extend(context.shared.folders.notes());
     if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
-        artifacts.disks = files.crashed_disks();
+        artifacts.disks = files.crashed_disks(apart::folder_for_disks());
     }
 }
 

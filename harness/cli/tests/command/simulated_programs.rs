@@ -11,6 +11,7 @@ use crate::folder::Folder;
 
 const IDLE: &str = "command = ['sleep', '9999']";
 const RUN: &str = "run it.toml --world sim";
+const CUT: &str = "{ fault = { power-cut = 'n', hold = '10ms' } }, { sleep = '1s' }";
 
 /// A project whose file has these keys, and one program on the node `n`.
 fn project(keys: &str, program: &str) -> Folder {
@@ -35,6 +36,25 @@ fn regatta(folder: &Folder, arguments: &str, code: u8, wanted: &[&str]) -> Strin
     assert_eq!(ended.code, Some(code.into()), "{}", ended.text);
     assert!(wanted.iter().all(|part| ended.text.contains(part)), "{wanted:?} in {}", ended.text);
     ended.text
+}
+
+/// The same after a line of the shell, and without root's right to read and change all files.
+#[track_caller]
+fn as_user(folder: &Folder, prelude: &str, arguments: &str, code: u8, wanted: &str) {
+    let mut command = Command::new("unshare");
+    command.args([
+        "--map-user=7",
+        "--map-group=7",
+        "sh",
+        "-c",
+        &format!("{prelude}\nexec \"$0\" {arguments}"),
+    ]);
+    command.arg(env!("CARGO_BIN_EXE_regatta")).current_dir(folder.path());
+    command.env("HOME", folder.path()).env_remove("REGATTA_RESULTS").env_remove("XDG_CACHE_HOME");
+
+    let output = command.output().expect("the command starts");
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(code.into()) && text.contains(wanted), "{}: {text}", output.status);
 }
 
 /// A file of the only stored run.
@@ -141,8 +161,7 @@ fn a_call_that_is_not_modelled_is_a_limit_whatever_the_program_does_next() {
 
 #[test]
 fn a_set_up_is_reused_until_a_file_changes_that_it_has_read() {
-    let cut = "{ fault = { power-cut = 'n', hold = '10ms' } }, { sleep = '1s' }";
-    let steps = format!("step = [{cut}, {}]", shell("cat written copy; ls -li; exit 1"));
+    let steps = format!("step = [{CUT}, {}]", shell("cat written copy; ls -li; exit 1"));
     let folder = project(
         &steps,
         &format!("{IDLE}\nfiles.written = 'kept '\nsetup = ['cp', '{{{{project}}}}/schema', 'copy']"),
@@ -194,6 +213,41 @@ fn explore_cuts_the_power_of_a_program_and_its_file_fails_again() {
 }
 
 #[test]
+fn a_power_cut_that_cannot_reach_the_data_gives_no_pass() {
+    for (before, code, wanted) in [
+        ("mkdir d; chmod 0 d", UNSUPPORTED, "cannot reach the data folder of `n`"),
+        ("echo >/tmp/db; sync /tmp/db", UNSUPPORTED, "`/tmp/db` is outside the data folder"),
+        ("echo >/tmp/log", PASS, "`/tmp/log` is outside the data folder"),
+        ("echo >db; echo >/tmp/sort; sync /tmp/sort", PASS, "`/tmp/sort` is outside the data folder"),
+    ] {
+        as_user(&project(&format!("step = [{}, {CUT}]", shell(before)), IDLE), "", RUN, code, wanted);
+    }
+}
+
+#[test]
+fn a_power_cut_reaches_protected_files_and_the_run_keeps_them() {
+    let before = shell("mkdir d; echo >d/key; sync; cd d; seq 99999 >key; chmod 0 key; chmod 500 .");
+    let folder = project(&format!("step = [{before}, {CUT}, {}]", shell("false")), IDLE);
+    as_user(&folder, "", RUN, FAIL, "`d/key` has");
+    as_user(&folder, "", "replay", FAIL, "as recorded: the same run");
+}
+
+#[test]
+fn a_replay_names_the_settings_of_the_shell_that_have_changed() {
+    let folder = project(&format!("step = [{}]", shell("ulimit -n; ls -ld; false")), IDLE);
+    as_user(&folder, "umask 022", RUN, FAIL, "drwxr-xr-x");
+    as_user(&folder, "umask 077", "replay", FAIL, "`umask`");
+    as_user(&folder, "ulimit -n 500", "replay", FAIL, "`ulimit -Hn`");
+}
+
+#[test]
+fn a_program_that_refuses_its_probe_is_told_where_to_listen() {
+    let folder =
+        project("step = [{ sleep = '1s' }]", &format!("{IDLE}\nready = {{ port = 80, within = '1s' }}"));
+    regatta(&folder, RUN, FAIL, &["listens at `0.0.0.0`", "it has printed nothing"]);
+}
+
+#[test]
 fn bench_refuses_simulated_programs() {
     let load = "load = [{ id = 'get', from = 'n', http = { to = 'n', port = 80, path = '/' }, model = 'open', rate = 10, duration = '1s' }]\nstep = [{ load = 'get' }]";
     regatta(
@@ -225,6 +279,27 @@ fn nothing_is_left_after_the_command_is_killed() {
     // A process that only waits to be reaped has no program.
     assert!(eventually(|| processes.iter().all(|pid| fs::read_link(format!("/proc/{pid}/exe")).is_err())));
     assert!(eventually(|| folders().count() == 0));
+}
+
+#[test]
+fn no_disk_of_a_finding_is_left_after_a_search_is_killed() {
+    let program = "command = ['sh', '-c', 'test ! -e db && echo >db && sync && exec sleep 9999']";
+    let folder = project("step = [{ sleep = '1s' }]", program);
+    let temporary = Folder::new();
+    let mut command = folder.command();
+    command.args("explore it.toml --world sim --faults power-cut --seeds 1..9999 --jobs 1".split(' '));
+    command.env("TMPDIR", temporary.path()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut child = command.spawn().expect("the command starts");
+
+    let has_disk = || {
+        let folders = fs::read_dir(temporary.path()).expect("it exists").flatten();
+        let mut entries = folders.flat_map(|it| fs::read_dir(it.path())).flatten().flatten();
+        entries.any(|it| it.file_name().to_string_lossy().starts_with("n@"))
+    };
+    let had_disk = eventually(has_disk);
+    child.kill().expect("it runs");
+    child.wait().expect("it ends");
+    assert!(had_disk && eventually(|| !has_disk()));
 }
 
 fn descendants(parent: &str) -> Vec<String> {

@@ -398,9 +398,14 @@ impl Started {
         };
         if let Err(why) = answer {
             let label = &self.setup.label;
-            return Err(self
-                .last_lines
-                .below(format!("`{label}` is not ready, and is given up {why}\nthe end of its output:")));
+            let mut message = format!("`{label}` is not ready, and is given up {why}");
+            // Many servers listen only at `localhost` by default.
+            if message.lines().next().is_some_and(|line| line.contains("Connection refused")) {
+                message += "\ncheck its port, and that it listens at `0.0.0.0` and not only at `localhost`";
+            }
+            let output = self.last_lines.below(String::new());
+            let heading = if output.is_empty() { "it has printed nothing" } else { "the end of its output:" };
+            return Err(format!("{message}\n{heading}{output}"));
         }
         *self.ready_at.lock() = Some(Instant::now());
         Ok(())

@@ -17,6 +17,7 @@ const LARGE_MAX: usize = 8;
 /// does not tell which crash is to blame.
 const SMALL_MAX: usize = 100;
 const SMALL_BYTES_MAX: u64 = 8 << 20;
+const OWNER_READS: u32 = 0o400;
 
 /// Ordered by time.
 #[derive(Debug, Default)]
@@ -37,7 +38,10 @@ struct KeptDisk {
 }
 
 impl KeptDisks {
-    pub(super) fn add(&mut self, node: &str, moment: String, tree: Tree) {
+    pub(super) fn add(&mut self, node: &str, moment: String, mut tree: Tree) {
+        // The copy is there to be read, whatever the service has allowed.
+        tree.0.values_mut().for_each(|item| item.mode |= OWNER_READS);
+
         // A node can crash twice within a millisecond.
         let twin = self.disks.iter().position(|disk| disk.node == node && disk.moment == moment);
         match twin {

@@ -23,11 +23,13 @@
 //! | `decode` | turns a system call into a `Call`, for both front ends |
 //! | `calls`, `syncs` | what each call does to a disk |
 //! | `traced` | the way in for traced programs |
+//! | `reach` | notices a fault that misses the files of a program |
 //! | `shown` | the numbers and times of files that those programs see |
 //! | `lookup`, `mappings` | which disk and which file a call concerns |
 //! | `life` | what the code of a node may still do after its crash |
 //! | `writes` | the faults that wait for a write, or let it fail |
 //! | `temporary` | the temporary folders of a run |
+//! | `remover` | removes such a folder, also after `kill -9` |
 
 mod calls;
 mod content;
@@ -42,7 +44,9 @@ mod names;
 mod nodes;
 mod outside;
 mod pages;
+mod reach;
 mod record_locks;
+mod remover;
 mod shown;
 mod stored_inodes;
 mod survival;
@@ -62,7 +66,9 @@ pub use life::has_failed_call;
 pub(crate) use lookup::{are_followed, cannot_see, have_folders, unfollowed};
 pub(crate) use mappings::Mapping;
 pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
+pub(crate) use reach::Storing;
 pub(crate) use record_locks::{Access, RecordLock};
+pub use remover::Remover;
 pub(crate) use shown::SHOWN_MAX;
 pub(crate) use syncs::{Pace, SlowSyncs, Syncing};
 pub use temporary::{temporary_folder, without_temporary_names};

@@ -20,6 +20,7 @@ use super::life::Life;
 use super::lookup::{self, Following, unfollowed};
 use super::outside::Outside;
 use super::record_locks::RecordLocks;
+use super::remover::Remover;
 use super::stored_inodes;
 use super::temporary::temporary_folder;
 use super::times::Dates;
@@ -115,6 +116,8 @@ pub struct CrashedDisks {
     pub losses: Vec<String>,
     /// The disks that are kept.
     folder: Option<KeptFolder>,
+    #[serde(skip)]
+    remover: Option<Arc<Remover>>,
 }
 
 /// A temporary folder that is removed with the last of these values. A process hands it on by writing one and forgetting it.
@@ -183,6 +186,9 @@ impl Files {
         self.with(|state| {
             state.has_cut_power |= crash == Crash::PowerCut;
             let Some(it) = state.nodes.get_mut(node).filter(|it| it.crashed.is_none()) else { return };
+            if crash == Crash::PowerCut {
+                state.programs.reach.cut_power(node, state.hidden);
+            }
             let is_followed = it.disk.is_some();
             let keeps_inodes = it.keeps_inodes;
             if keeps_inodes && !is_followed {
@@ -274,9 +280,13 @@ impl Files {
     pub fn notes(&self, has_simulated_files: bool) -> Vec<String> {
         self.with(|state| {
             let mut notes = Vec::from_iter(state.notes.iter().chain(&state.record_locks.held_twice).cloned());
+            notes.extend(state.programs.reach.notes.iter().cloned());
             if state.nodes_with_files().is_empty() {
-                let note = "no node had a file in `Setup::data_path` or `data_folder`, so a power cut was only a crash";
-                notes.extend((state.has_cut_power && !has_simulated_files).then(|| note.to_owned()));
+                let has_programs = state.nodes.values().any(|it| it.keeps_inodes);
+                let folder =
+                    if has_programs { "its data folder" } else { "`Setup::data_path` or `data_folder`" };
+                let note = format!("no node had a file in {folder}, so a power cut was only a crash");
+                notes.extend((state.has_cut_power && !has_simulated_files).then_some(note));
             } else if let Some(hidden) = state.hidden {
                 notes.push(format!("{NOT_CUT}, because the harness cannot see {hidden}"));
             } else if state.has_cut_power && !self.are_followed {
@@ -289,7 +299,13 @@ impl Files {
     /// The limits of the simulation that may be the cause if the run has failed, each as a sentence.
     pub fn likely_causes(&self) -> Vec<String> {
         self.with(|State { record_locks, stored_inode, programs, .. }| {
-            record_locks.left_behind.iter().chain(&*stored_inode).chain(&programs.refused).cloned().collect()
+            record_locks
+                .left_behind
+                .iter()
+                .chain(&*stored_inode)
+                .cloned()
+                .chain(programs.likely_causes())
+                .collect()
         })
     }
 
@@ -301,20 +317,23 @@ impl Files {
         })
     }
 
-    /// What the folder of a failed run needs.
-    pub fn crashed_disks(&self) -> CrashedDisks {
+    /// What the folder of a failed run needs. The disks go into an empty `folder`, or else into a temporary one.
+    pub fn crashed_disks(&self, folder: Option<&Path>) -> CrashedDisks {
         self.with(|state| {
             let mut losses = Vec::from_iter(state.losses.iter().cloned());
             let write = || -> io::Result<KeptFolder> {
-                let folder = temporary_folder()?;
-                state.kept.write(folder.path())?;
-                Ok(folder.keep().into())
+                let folder = KeptFolder::from(match folder {
+                    Some(folder) => folder.to_owned(),
+                    None => temporary_folder()?.keep(),
+                });
+                state.kept.write(&folder.0.0)?;
+                Ok(folder)
             };
             let folder = (!state.kept.is_empty()).then(write).transpose().unwrap_or_else(|error| {
                 losses.push(format!("the files that the crashes have left could not be kept: {error}"));
                 None
             });
-            CrashedDisks { nodes_with_files: state.nodes_with_files(), losses, folder }
+            CrashedDisks { nodes_with_files: state.nodes_with_files(), losses, folder, remover: None }
         })
     }
 
@@ -358,6 +377,7 @@ impl State {
     pub(super) fn give_up(&mut self, node: &str, why: &dyn std::fmt::Display) {
         self.nodes.entry(node.to_owned()).and_modify(|it| it.disk = None);
         self.notes.insert(format!("{NOT_CUT} of `{node}` once its folder cannot be followed: {why}"));
+        self.programs.reach.lose_model(node, why.to_string());
     }
 
     /// A node's files may have grown by so many bytes.
@@ -393,6 +413,8 @@ impl State {
     }
 
     fn note_failed_copy(&mut self, node: &str, error: &io::Error) {
+        self.programs.reach.lose_model(node, error.to_string());
+        self.programs.reach.need_model(node);
         self.notes.insert(format!(
             "{NOT_CUT} of `{node}`, and its destructors may have written, because its folder could not be copied: {error}"
         ));
@@ -420,6 +442,11 @@ impl State {
 }
 
 impl CrashedDisks {
+    /// Holds the remover of the disks' folder for as long as there are disks.
+    pub fn hold(&mut self, remover: Remover) {
+        self.remover = self.folder.is_some().then(|| Arc::new(remover));
+    }
+
     /// Copies the disks that are kept to a path that is free, if there are any.
     pub fn copy_to(&self, path: &Path) -> io::Result<()> {
         self.folder.iter().try_for_each(|folder| Disk::mount(&folder.0.0)?.tree().write(path))

@@ -22,6 +22,7 @@ use super::disk::{Disk, Inode};
 use super::lookup::{Found, unfollowed};
 use super::mappings::Mapping;
 use super::nodes::Files;
+use super::reach::{Reach, Storing};
 use super::shown::Shown;
 use super::syncs::{Pace, Syncing, Written};
 use super::times::{Effect, Subject};
@@ -29,6 +30,8 @@ use super::writes::Waiting;
 
 /// So many paths that programs have named are remembered. Node.js tries some thousands for a large application.
 const NAMED_MAX: usize = 65_536;
+/// So many paths fit into a note.
+const HIDDEN_MAX: usize = 8;
 
 /// The thread of a program that makes a call.
 pub(crate) struct TracedCaller {
@@ -67,7 +70,23 @@ pub(super) struct OfPrograms {
     /// As bytes, which compare much faster than paths.
     named: BTreeSet<OsString>,
     /// The note on the first write to a read-only path.
-    pub(super) refused: Option<String>,
+    refused: Option<String>,
+    /// The first files of `/proc` that programs could not open, although Linux has them.
+    hidden: BTreeSet<String>,
+    pub(super) reach: Reach,
+}
+
+impl OfPrograms {
+    pub(super) fn likely_causes(&self) -> Vec<String> {
+        let mut causes = Vec::from_iter(self.refused.clone());
+        if !self.hidden.is_empty() {
+            let paths = Vec::from_iter(self.hidden.iter().map(String::as_str)).join(", ");
+            causes.push(format!(
+                "`sim` lacks {paths}; if a program cannot do without, use `--world namespace`"
+            ));
+        }
+        causes
+    }
 }
 
 impl TracedCaller {
@@ -107,6 +126,9 @@ impl TracedCaller {
             }
             Ok(result)
         });
+        if self.has_full_disk() || self.files.writes.has(&self.node, DiskFault::SyncError) {
+            self.files.lock().programs.reach.need_model(&self.node);
+        }
         Made { result, syncs: deferred.syncs.take(), is_held: deferred.is_held.get() }
     }
 
@@ -155,6 +177,17 @@ impl TracedCaller {
                 name_text(path)
             )
         });
+    }
+
+    pub(crate) fn note_hidden(&self, path: &Path) {
+        let hidden = &mut self.files.lock().programs.hidden;
+        if hidden.len() < HIDDEN_MAX {
+            hidden.insert(format!("`{}`", name_text(path)));
+        }
+    }
+
+    pub(crate) fn note_storing(&self, storing: Storing<'_>) {
+        self.files.lock().programs.reach.note(&self.node, storing);
     }
 
     fn date(&self, file: &Subject, effect: Effect, must_compare: bool) {
@@ -221,6 +254,17 @@ impl Files {
         let state = self.lock();
         (state.programs.named.len() < NAMED_MAX)
             .then(|| state.programs.named.iter().map(PathBuf::from).collect())
+    }
+
+    /// Why a fault of the disk has missed its files, and the remedy. A run with programs then has no verdict.
+    pub fn missed_fault(&self) -> Option<String> {
+        self.lock().programs.reach.miss.clone()
+    }
+
+    /// Spares a test the writing of a folder that is too large.
+    #[cfg(test)]
+    pub(crate) fn give_up(&self, node: &str, why: &str) {
+        self.lock().give_up(node, &why);
     }
 
     pub(crate) fn note_named(&self, path: &Path) {

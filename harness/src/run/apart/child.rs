@@ -5,8 +5,9 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::process::ExitCode;
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, OnceLock};
 use std::thread;
 use std::time::Duration;
 
@@ -27,6 +28,14 @@ use crate::run::verdict::RunReport;
 
 /// Simulates a scenario in this process.
 type Play = fn(Arc<Scenario>, &RunOptions) -> RunReport;
+
+/// From the one order of this process.
+static DISKS: OnceLock<String> = OnceLock::new();
+
+/// Where the parent wants the disks of crashes.
+pub(in crate::run) fn folder_for_disks() -> Option<&'static Path> {
+    DISKS.get().map(Path::new)
+}
 
 /// Prepares the thread of a simulation, if that has the process to itself.
 pub(in crate::run) fn prepare_thread(scenario: &Scenario) {
@@ -69,6 +78,9 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
         return Ok(());
     }
 
+    if let Some(folder) = order.disks {
+        DISKS.get_or_init(|| folder);
+    }
     let mut options = RunOptions {
         seed: order.seed,
         accept: order.accept,

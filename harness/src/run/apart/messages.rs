@@ -39,6 +39,9 @@ pub(super) struct Order {
     pub(super) are_panics_quiet: bool,
     /// Whether the child only fills the cache of set-ups, and sends no reply.
     pub(super) only_sets_up: bool,
+    /// An empty folder for the disks of crashes, which goes away however the parent ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) disks: Option<String>,
 }
 
 /// The one line with which the child answers.

@@ -15,7 +15,7 @@ mod ending;
 mod messages;
 mod parent;
 
-pub(super) use child::{prepare_thread, simulate_if_asked};
+pub(super) use child::{folder_for_disks, prepare_thread, simulate_if_asked};
 pub(super) use ending::{ends_during_panic, if_program_ends};
 pub(super) use parent::{is_possible, simulate};
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use regatta_node::instrument::are_panics_quiet;
 use regatta_node::world::SetUps;
+use regatta_os::files::{Remover, temporary_folder};
 use regatta_os::platform;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
@@ -50,7 +51,14 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
         carry_out(&Order { only_sets_up: true, ..order(options, report) }, options)?;
     }
 
-    let (answer, status) = carry_out(&order(options, report), options)?;
+    // A search holds the disks of its findings until it ends, and those of a database are large.
+    let may_keep_disks = report.scenario.has_commands()
+        && (report.scenario.tests_disks() || !report.scenario.has_only_commands());
+    let folder = may_keep_disks.then(temporary_folder).transpose()?;
+    let remover = folder.as_ref().map(|it| platform::spawning(|| Remover::start(it.path()))).transpose()?;
+    let disks = folder.and_then(|it| it.keep().into_os_string().into_string().ok());
+
+    let (answer, status) = carry_out(&Order { disks, ..order(options, report) }, options)?;
     match answer.as_deref().map(serde_json::from_str).transpose()? {
         Some(Reply::Finished(played)) => played.complete(report),
         None if options.is_stopped() => {
@@ -77,6 +85,9 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
             );
             report_end(status, report);
         }
+    }
+    if let Some((artifacts, remover)) = report.artifacts.as_mut().zip(remover) {
+        artifacts.disks.hold(remover);
     }
     Ok(())
 }
@@ -141,6 +152,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
         live: options.live.as_ref().map(|file| file.as_raw_fd()),
         are_panics_quiet: are_panics_quiet(),
         only_sets_up: false,
+        disks: None,
     }
 }
 

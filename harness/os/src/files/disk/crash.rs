@@ -1,6 +1,7 @@
 //! Applies a crash to the model, and then to the real folder.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::{fs, io};
 
@@ -72,7 +73,7 @@ impl Disk {
 
         // An old inode that is still open stays in use, so SQLite cannot take a new file for one that it remembers.
         if existing(&old)?.is_some() {
-            fs::remove_dir_all(&old)?;
+            fs::remove_dir_all(&old).or_else(|_| unprotect(&old).and_then(|()| fs::remove_dir_all(&old)))?;
         }
         self.learn_inodes()
     }
@@ -112,4 +113,16 @@ impl Disk {
         }
         Ok(())
     }
+}
+
+/// Lets the owner empty a folder, and all folders below it.
+fn unprotect(folder: &Path) -> io::Result<()> {
+    fs::set_permissions(folder, fs::Permissions::from_mode(0o700))?;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            unprotect(&entry.path())?;
+        }
+    }
+    Ok(())
 }

@@ -36,6 +36,7 @@ pub(super) const RULES: &[&[Rule]] = &[
     futexes::RULES,
     processes::RULES,
     refused::RULES,
+    refused::BY_NUMBER,
     scheduling::RULES,
     signals::RULES,
     system_v::RULES,

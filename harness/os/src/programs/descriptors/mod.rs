@@ -15,7 +15,7 @@
 //! | `epoll`, `poll` | wait for several descriptors |
 //! | `channels` | the descriptions whose bytes stay in the kernel |
 //! | `pipes` | opens pipes, FIFOs, and the standard output |
-//! | `eventfd`, `timerfd`, `signalfd` | as in their manual pages |
+//! | `eventfd`, `timerfd`, `signalfd`, `inotify` | as in their manual pages |
 
 mod blocking;
 mod channels;
@@ -24,6 +24,7 @@ mod copies;
 mod description;
 mod epoll;
 mod eventfd;
+mod inotify;
 mod pipes;
 mod poll;
 mod readiness;

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 use super::blocking::{ANY_PEER, Ongoing};
 use super::channels::Watcher;
 use super::description::{Closed, Description, Kind, Remains};
+use super::inotify::Cookies;
 use crate::programs::files::OpenFile;
 use crate::programs::sockets::UnixSockets;
 use crate::programs::{Call, Kernel, MachineId, ProcessId};
@@ -26,6 +27,7 @@ pub(crate) struct Descriptors {
     by_source: BTreeMap<Source, Weak<Description>>,
     closed: Arc<Mutex<Vec<Closed>>>,
     pub(super) watcher: Watcher,
+    pub(super) cookies: Cookies,
     pub(crate) unix: UnixSockets,
 }
 
@@ -39,6 +41,7 @@ impl Descriptors {
             by_source: BTreeMap::new(),
             closed: Arc::default(),
             watcher: Watcher::new()?,
+            cookies: Cookies::default(),
             unix: UnixSockets::default(),
         })
     }

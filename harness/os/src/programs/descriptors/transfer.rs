@@ -12,7 +12,7 @@ use super::channels::{Channel, Class};
 use super::description::{Description, Kind};
 use super::signalfd;
 use super::tables::Descriptors;
-use crate::programs::{Buffer, Call, Next, Outcome, Parts, files};
+use crate::programs::{Buffer, Call, Next, Outcome, Parts, files, sockets};
 use crate::sockets::BUFFER_BYTES;
 use crate::sockets::abi::events::READABLE;
 
@@ -62,7 +62,7 @@ impl Message {
 }
 
 pub(super) fn read(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
-    let Some(description) = parts.descriptors.subject(call) else { return Ok(Next::Pass) };
+    let Some(description) = parts.descriptors.subject(call) else { return files::handle(call, parts) };
     if matches!(description.kind, Kind::File(_)) {
         return files::handle(call, parts);
     }
@@ -185,8 +185,13 @@ pub(crate) fn receive(
                 if channel.class == Class::UnixPackets {
                     call.wake(ANY_PEER);
                 }
-                if *call.progress() > 0 || !descriptors.is_open_as(call, description) {
+                if channel.class == Class::Inotify {
+                    descriptors.cookies.read(call, channel, message)
+                } else if *call.progress() > 0 || !descriptors.is_open_as(call, description) {
                     read_duplicate(call, channel, message)
+                } else if channel.class == Class::Netlink {
+                    let received = descriptors.receive_in_kernel(call, message);
+                    received.and_then(|count| sockets::clear_times(call, message, count).map(|()| count))
                 } else if wants_all || message.header_at.is_some() {
                     descriptors.receive_in_kernel(call, message)
                 } else {

@@ -10,9 +10,9 @@ use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
 
 use super::paths::{LastLink, path_of};
-use super::{Disks, errno, general, waits};
+use super::{Disks, errno, general, is_temporary, waits};
 use crate::files::decode::Arguments;
-use crate::files::{self, At, Inode};
+use crate::files::{self, At, Inode, Storing};
 use crate::programs::{Call, Next, Outcome, Parts};
 
 /// Finds what the arguments of a program's call stand for, and holds that while the model uses it.
@@ -72,6 +72,14 @@ pub(super) fn sync(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     }
 
     let caller = disks.caller(call);
+    if disks.files.are_followed
+        && [libc::SYS_fsync, libc::SYS_fdatasync].contains(&call.number)
+        && let Ok(path) = path_of(call, call.int(0).into())
+        && is_temporary(call, &path)
+    {
+        caller.note_storing(Storing::SyncsTemporary(&path));
+    }
+
     let reached = Reached::new(call, disks);
     let sync = reached.decode()?;
     let file = reached.file.get().map(syncable).transpose()?;

@@ -1,6 +1,6 @@
 //! The files of traced programs.
 //!
-//! The kernel holds the files, and reads need no stop. Each call that changes or syncs a file goes through [`crate::files`], the
+//! The kernel holds the files, and makes the reads. Each call that changes or syncs a file goes through [`crate::files`], the
 //! model that also serves linked services. Each answer that would tell something about the host is replaced.
 //!
 //! | File | Its one job |
@@ -8,6 +8,7 @@
 //! | `rules` | lists the calls |
 //! | `root` | mounts the files of a machine |
 //! | `system_files` | the texts in `/etc`, `/proc` and `/sys` |
+//! | `inode_texts` | the numbers of inodes in the links and lists of `/proc` |
 //! | `paths` | finds the file that a program's path names |
 //! | `open` | opens files, and keeps what the tracer needs of them |
 //! | `transfer` | writes and copies bytes |
@@ -17,6 +18,7 @@
 //! | `locks` | waits for the locks of files |
 
 mod changes;
+mod inode_texts;
 mod listing;
 mod locks;
 mod open;
@@ -31,6 +33,7 @@ mod waits;
 use std::collections::BTreeMap;
 use std::ffi::c_long;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -42,6 +45,7 @@ pub(crate) use self::rules::{PASSED, RULES, handle};
 pub(crate) use self::transfer::write_bytes;
 use crate::files::decode::in_general_form;
 use crate::files::{Files, TracedCaller, unfollowed};
+use crate::mounts::TMP;
 use crate::programs::{Call, Kernel, MachineId, Puppet};
 
 /// The files of all machines of a run.
@@ -80,6 +84,11 @@ impl Disks {
             is_announced: call.has_waited(),
         }
     }
+}
+
+/// Whether a resolved path is in the machine's own `/tmp`.
+fn is_temporary(call: &Call<'_>, path: &Path) -> bool {
+    path.starts_with(TMP) && !call.spec(call.machine).layout.writable.iter().any(|it| path.starts_with(it))
 }
 
 fn wall_time(call: &Call<'_>) -> SystemTime {

@@ -13,14 +13,16 @@ use rustix::io::Errno;
 
 use super::paths::LastLink;
 use super::system_files::{self, ProcFile};
-use super::{errno, general, locks};
-use crate::files::{self, Inode, unfollowed};
+use super::{errno, general, is_temporary, locks};
+use crate::files::{self, Inode, Storing, unfollowed};
 use crate::programs::{Call, Next, Outcome, Parts};
 
 /// The kernel does not get these flags. It would wait for the real disk, and its answers would depend on the host's file system.
 const WITHHELD: i32 = libc::O_SYNC | libc::O_DIRECT;
 /// `/dev/random` and `/dev/urandom`, by random(4).
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
+/// Makes pseudoterminals. Linux passes their bytes on in the background, which would not repeat.
+const TERMINALS: &str = "/dev/ptmx";
 
 /// An open file whose reads or writes the tracer makes.
 #[derive(Debug, Clone)]
@@ -58,12 +60,20 @@ pub(super) fn open(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let path = root.resolve(call, &named, last)?;
     let is_followed = flags & (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC | WITHHELD) != 0;
     let Ok(status) = root.status(&path, last) else {
+        if path == Path::new(TERMINALS) {
+            call.note_refusal(TERMINALS);
+            call.note(format!("a program has asked `{TERMINALS}` for a pseudoterminal, which `sim` lacks"));
+        }
         return if is_followed { open_regular(call, parts, &path, flags) } else { Ok(Next::Pass) };
     };
 
     match FileType::from_raw_mode(status.st_mode) {
         FileType::RegularFile if status.st_dev == root.devices.proc => {
-            open_in_proc(call, parts, &path, flags)
+            let Some(file) = system_files::in_proc(call, &parts.files, &path) else {
+                parts.files.caller(call).note_hidden(&named);
+                return Err(Errno::NOENT);
+            };
+            open_in_proc(call, file, flags)
         }
         FileType::RegularFile if is_followed => open_regular(call, parts, &path, flags),
         FileType::Directory if is_unnamed => open_regular(call, parts, &path, flags),
@@ -133,6 +143,16 @@ fn open_regular(call: &mut Call<'_>, parts: &mut Parts, path: &Path, flags: i32)
         caller.note_read_only(path);
     }
     made.result?;
+    if path.starts_with(&parts.files.root(call).data) {
+        caller.note_storing(Storing::WritesData);
+    } else if is_temporary(call, path) {
+        let syncs = flags & libc::O_DSYNC != 0;
+        caller.note_storing(if syncs {
+            Storing::SyncsTemporary(path)
+        } else {
+            Storing::WritesTemporary(path)
+        });
+    }
 
     let (number, file) = opened.into_inner().expect("only the kernel lets an `open` succeed");
     if flags & libc::O_TMPFILE == libc::O_TMPFILE {
@@ -145,8 +165,8 @@ fn open_regular(call: &mut Call<'_>, parts: &mut Parts, path: &Path, flags: i32)
 }
 
 /// A text of the tracer reaches the program as a file in memory.
-fn open_in_proc(call: &mut Call<'_>, parts: &Parts, path: &Path, flags: i32) -> Outcome {
-    let text = match system_files::in_proc(call, &parts.files, path).ok_or(Errno::NOENT)? {
+fn open_in_proc(call: &mut Call<'_>, file: ProcFile, flags: i32) -> Outcome {
+    let text = match file {
         ProcFile::Real => return Ok(Next::Pass),
         ProcFile::Text(_) if flags & libc::O_ACCMODE != libc::O_RDONLY => return Err(Errno::ACCESS),
         ProcFile::Text(text) => text,

@@ -4,13 +4,11 @@ use std::ffi::c_long;
 
 use rustix::io::Errno;
 
-use super::{changes, listing, locks, open, status, transfer};
+use super::{changes, inode_texts, listing, locks, open, status, transfer};
 use crate::programs::{Call, Only, Outcome, Parts, Rule, rules};
 
 /// These change nothing that a power cut can lose, and tell nothing that differs between runs.
 pub(crate) const PASSED: &[c_long] = &[
-    libc::SYS_pread64,
-    libc::SYS_preadv,
     libc::SYS_readahead,
     libc::SYS_fadvise64,
     libc::SYS_munmap,
@@ -20,8 +18,6 @@ pub(crate) const PASSED: &[c_long] = &[
     libc::SYS_getcwd,
     libc::SYS_chdir,
     libc::SYS_fchdir,
-    libc::SYS_readlink,
-    libc::SYS_readlinkat,
     libc::SYS_chmod,
     libc::SYS_fchmod,
     libc::SYS_fchmodat,
@@ -50,6 +46,8 @@ pub(crate) const RULES: &[Rule] = rules![
     SYS_creat(Hex, Flags) => open::open,
     SYS_flock(Int, Flags) => locks::whole_file,
 
+    SYS_pread64(Int, Hex, Size, Size) => |call, parts| transfer::read(call, parts),
+    SYS_preadv(Int, Hex, Int, Size) => |call, parts| transfer::read(call, parts),
     SYS_pwrite64(Int, Hex, Size, Size) => transfer::write,
     SYS_pwritev(Int, Hex, Int, Size) => transfer::write,
     SYS_copy_file_range(Int, Hex, Int, Hex, Size, Flags) => transfer::copy,
@@ -97,6 +95,8 @@ pub(crate) const RULES: &[Rule] = rules![
     SYS_faccessat2(Int, Hex, Flags, Flags) => status::access,
     SYS_lseek(Int, Size, Int) if Only::OneOf(2, &[libc::SEEK_DATA as u32, libc::SEEK_HOLE as u32]) => status::seek_hole,
     SYS_getdents64(Int, Hex, Int) => listing::list,
+    SYS_readlink(Hex, Hex, Int) => inode_texts::read_link,
+    SYS_readlinkat(Int, Hex, Hex, Int) => inode_texts::read_link,
 
     // Some kernels and file systems lack these, so programs have another way.
     SYS_openat2(Int, Hex, Hex, Size) => |_, _| Err(Errno::NOSYS),

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Disks, wall_time};
+use super::{Disks, inode_texts, wall_time};
 use crate::files::Inode;
 use crate::programs::{CORES, Call, DATA, MEMORY_BYTES, USER};
 
@@ -32,7 +32,7 @@ const SETTINGS: [(&str, &str); 12] = [
     ("vm/overcommit_memory", "1"),
 ];
 /// The files of a process that follow from what it has done.
-const REAL: [&str; 11] = [
+const REAL: [&str; 10] = [
     "auxv",
     "children",
     "cmdline",
@@ -41,7 +41,6 @@ const REAL: [&str; 11] = [
     "environ",
     "exe",
     "limits",
-    "maps",
     "mem",
     "oom_score_adj",
 ];
@@ -118,6 +117,7 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
 
     Some(ProcFile::Text(match name {
         "cgroup" => "0::/\n".to_owned(),
+        "maps" => inode_texts::mappings(call, disks, &real()?),
         "mountinfo" | "mounts" => mounts(call, disks, name == "mountinfo"),
         "stat" => figures(&real()?, state)?,
         "statm" => format!("{} {1} 0 0 0 {1} 0\n", MAPPED_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),

@@ -26,7 +26,7 @@ pub(super) fn read(call: &mut Call<'_>, parts: &Parts) -> Outcome {
         return Ok(Next::Pass);
     }
 
-    let buffers = buffers(call, call.number != libc::SYS_read)?;
+    let buffers = buffers(call, ![libc::SYS_read, libc::SYS_pread64].contains(&call.number))?;
     let length = buffers.iter().map(|buffer| buffer.length).fold(0, u64::saturating_add);
     let mut bytes = vec![0; length.min(CHUNK_BYTES_MAX) as usize];
     call.fill_random(&mut bytes);
@@ -100,6 +100,7 @@ pub(crate) fn write_bytes(
 
 /// `io_setup`. The kernel would write beside the thread that has the turn.
 pub(super) fn refuse_asynchronous(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
+    call.note_refusal("io_setup");
     let node = call.spec(call.machine).name.clone();
     call.note(format!(
         "`{node}` has asked for asynchronous I/O with `io_setup`, and was told that the kernel lacks it"

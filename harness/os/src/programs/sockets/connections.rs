@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use super::ip::{IpSocket, IpState};
 use super::messages::{name_argument, place_for_name, write_name};
-use super::unix;
+use super::{netlink, unix};
 use crate::programs::descriptors::{Class, Description, Descriptors, Direction, Kind};
 use crate::programs::{Call, Next, Outcome, Parts};
 use crate::sockets::abi::addresses::{decode, decode_strictly, encode, family};
@@ -33,6 +33,13 @@ pub(super) fn open(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) -
         // Go tries it for every listener, and TCP does the same job.
         (AF_INET | AF_INET6, _, libc::IPPROTO_MPTCP) => return Err(Errno::PROTONOSUPPORT),
         (_, style, protocol) => {
+            match (domain, protocol) {
+                (AF_INET | AF_INET6, libc::IPPROTO_ICMP | libc::IPPROTO_ICMPV6) => {
+                    call.note_refusal("IPPROTO_ICMP");
+                }
+                (AF_INET | AF_INET6, libc::IPPROTO_SCTP) => call.note_refusal("IPPROTO_SCTP"),
+                _ => {}
+            }
             note(
                 call,
                 &format!(
@@ -68,6 +75,7 @@ pub(super) fn handle(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts)
         Kind::Channel(channel) if channel.class.is_unix() => {
             return unix::handle(call, descriptors, &description, channel);
         }
+        Kind::Channel(channel) if channel.class == Class::Netlink => return netlink::handle(call, channel),
         _ => return Ok(Next::Pass),
     };
 

@@ -11,12 +11,14 @@
 //! | `options` | `setsockopt` and `getsockopt` |
 //! | `unix` | lets the kernel make the calls on a Unix socket, within the run |
 //! | `rights` | follows the descriptors that travel in `SCM_RIGHTS` |
+//! | `netlink` | keeps the host's time and chance out of netlink |
 //! | `interfaces` | what a program finds when it lists the addresses of its machine |
 
 mod connections;
 mod interfaces;
 mod ip;
 mod messages;
+mod netlink;
 mod options;
 mod rights;
 mod unix;
@@ -25,6 +27,7 @@ use std::ffi::c_long;
 
 pub(super) use self::interfaces::boot;
 pub(super) use self::ip::IpSocket;
+pub(super) use self::netlink::clear_times;
 pub(super) use self::unix::{Inode, UnixSockets};
 use crate::programs::{Rule, rules};
 

@@ -67,6 +67,10 @@ pub(super) fn get(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) ->
     let [_, _, _, value_at, length_at, _] = call.arguments;
     let option = (call.int(1), call.int(2));
     let subject = descriptors.subject(call);
+    // These count the sockets and the namespaces of the host.
+    if subject.is_some() && matches!(option, (SOL_SOCKET, SO_COOKIE | SO_NETNS_COOKIE)) {
+        return Err(Errno::NOPROTOOPT);
+    }
     let Some(Description { kind: Kind::Ip(socket), .. }) = subject.as_deref() else { return Ok(Next::Pass) };
     if ABSENT.contains(&option) {
         return Err(Errno::NOPROTOOPT);
@@ -159,3 +163,4 @@ const UNREMARKABLE: [(c_int, c_int); 10] = [
 /// From `asm-generic/socket.h`.
 const SO_COOKIE: c_int = 57;
 const SO_ZEROCOPY: c_int = 60;
+const SO_NETNS_COOKIE: c_int = 71;

@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::connections::{OPEN_FLAGS, accept_flags, note};
 use super::messages::{name_argument, read_name};
+use super::netlink;
 use super::rights::InFlight;
 use crate::programs::descriptors::{ANY_PEER, Channel, Class, Description, Descriptors, Direction, Message};
 use crate::programs::{Call, Next, Outcome, Parts};
@@ -146,6 +147,9 @@ impl Descriptors {
     ) -> Result<usize, Errno> {
         if let Some(name) = message.name {
             self.check_receiver(call, &read_name(call, name)?)?;
+        }
+        if channel.class == Class::Netlink {
+            netlink::choose_port(call, channel, 0)?;
         }
         self.touch(channel);
         let sent = perform(call, libc::SYS_sendmsg, message)?;

@@ -139,3 +139,23 @@ fn nothing_that_a_program_learns_about_files_differs_between_runs() {
     });
     assert_same_lines(&first, &second);
 }
+
+#[test]
+fn each_fault_of_a_disk_that_has_lost_its_model_is_a_miss() {
+    for fault in [DiskFault::PowerCut, DiskFault::DiskFull, DiskFault::SyncError] {
+        let mut rig = Rig::new(1);
+        let [machine, other] = ["a", "b"].map(|name| rig.boot(name));
+        rig.files.give_up("a", "it is too large");
+        shell(&mut rig, machine, "echo > file");
+        rig.power_cut(other);
+        assert_eq!(rig.files.missed_fault(), None);
+
+        if fault == DiskFault::PowerCut {
+            rig.power_cut(machine);
+        } else {
+            rig.writes.start_fault("a", fault);
+            shell(&mut rig, machine, "echo > new; sync new");
+        }
+        assert!(rig.files.missed_fault().unwrap().contains("it is too large"), "{fault:?}");
+    }
+}

@@ -90,9 +90,9 @@ macro_rules! named {
     ($($level:ident: $($name:ident)*;)*) => { &[$($((($level, libc::$name), stringify!($name)),)*)*] };
 }
 
-/// The other options that libraries for tokio set.
+/// The other options that libraries and servers set.
 const NAMES: &[((c_int, c_int), &str)] = named! {
-    SOL_SOCKET: SO_BINDTODEVICE SO_MARK SO_TIMESTAMP;
+    SOL_SOCKET: SO_BINDTODEVICE SO_MARK SO_OOBINLINE SO_RCVLOWAT SO_TIMESTAMP;
     IPPROTO_TCP: TCP_CONGESTION TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_MAXSEG;
     SOL_UDP: UDP_SEGMENT;
     IPPROTO_IP: IP_ADD_MEMBERSHIP IP_MULTICAST_IF IP_MULTICAST_LOOP IP_MULTICAST_TTL IP_MTU_DISCOVER IP_PKTINFO IP_RECVTOS;

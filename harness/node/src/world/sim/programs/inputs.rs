@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use regatta_os::programs::{DATA, PROJECT};
 use regatta_scenario::document::Machine;
 use regatta_text::name_text;
+use rustix::process::{Resource, geteuid, getrlimit};
 use serde::{Deserialize, Serialize};
 
 use super::run::SimPrograms;
@@ -110,7 +111,20 @@ pub(super) fn of_host() -> impl Iterator<Item = (String, String)> {
     let Machine { cpu, kernel, .. } = Machine::this();
     let variables = INHERITED
         .map(|name| (format!("the variable {name}"), name_text(std::env::var_os(name).unwrap_or_default())));
-    [("the processor".to_owned(), cpu), ("the kernel".to_owned(), kernel)].into_iter().chain(variables)
+    // A program cannot get more than the hard limits, and the mask shows in the folders that the harness makes.
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("Umask:\t")).unwrap_or_default();
+    let limit =
+        |resource| getrlimit(resource).maximum.map_or_else(|| "unlimited".to_owned(), |it| it.to_string());
+    let host = [
+        ("the processor", cpu),
+        ("the kernel", kernel),
+        ("the user", geteuid().as_raw().to_string()),
+        ("`umask`", mask.to_owned()),
+        ("`ulimit -Hn`", limit(Resource::Nofile)),
+        ("`ulimit -Hs`", limit(Resource::Stack)),
+    ];
+    host.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(variables)
 }
 
 fn checksum(path: &Path) -> io::Result<String> {

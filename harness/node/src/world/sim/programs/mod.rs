@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `run` | the tracer of one run, and what the report says about it |
 //! | `machine` | one start of a node, as its commands see it |
-//! | `remover` | removes the run's folder, also after `kill -9` |
 //! | `inputs` | what the programs have used of the host |
 //! | `set_ups` | decides which `setup` can be reused, and makes it in a simulation of its own |
 //! | `cache` | keeps those results between runs |
@@ -14,7 +13,6 @@ mod archive;
 mod cache;
 mod inputs;
 mod machine;
-mod remover;
 mod run;
 mod set_ups;
 

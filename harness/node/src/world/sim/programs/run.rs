@@ -8,13 +8,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use regatta_os::files::Files;
+use regatta_os::files::{Files, Remover};
 use regatta_os::programs::{self, Layout, Programs, Settings};
 use regatta_os::sockets::address_of;
 use regatta_scenario::Scenario;
 
 use super::inputs::{self, Inputs};
-use super::remover::Remover;
 use super::set_ups::SetUps;
 use crate::behaviour::SharedState;
 use crate::history::Logs;
@@ -101,6 +100,11 @@ impl SimPrograms {
     /// What the host has refused to the harness during the run, such as one more namespace.
     pub fn refusal(&self) -> Option<&str> {
         self.refusal.get().map(String::as_str)
+    }
+
+    /// Why a fault of the disk has missed its files, and the remedy.
+    pub fn missed_fault(&self) -> Option<String> {
+        self.files.missed_fault()
     }
 
     pub(super) fn note_refusal(&self, what: &str, error: &io::Error) {

@@ -1,4 +1,4 @@
-//! Removes the folder of a run however this process ends. A database leaves hundreds of megabytes there.
+//! Removes a folder of a run however this process ends. A database leaves hundreds of megabytes there.
 
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -11,10 +11,12 @@ const SCRIPT: &str = r#"read -r line
 [ ! -e "$1" ] || rm -rf "$1" || { chmod -R u+rwx "$1"; rm -rf "$1"; } || { sleep 1; rm -rf "$1"; }"#;
 
 /// A shell that removes the folder when this is dropped, or when the kernel closes the pipe to it.
-pub(super) struct Remover(Child);
+#[derive(Debug)]
+pub struct Remover(Child);
 
 impl Remover {
-    pub(super) fn start(folder: &Path) -> io::Result<Self> {
+    /// The folder need not exist yet.
+    pub fn start(folder: &Path) -> io::Result<Self> {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", SCRIPT, "regatta-remover"]).arg(folder);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());

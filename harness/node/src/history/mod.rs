@@ -23,6 +23,7 @@ mod recorder;
 mod register;
 mod rules;
 mod spawners;
+mod tail;
 pub mod testing;
 
 pub use answers::{ANSWERS_AGAIN, OPERATIONS_OF, calm_since_ns, is_about_answers, outcomes, unanswered};
@@ -49,3 +50,4 @@ pub use register::LINEARIZABLE;
 pub(crate) use register::checker as register_checker;
 pub use rules::{AppliedFault, FinishedRun, LostPacket, Rules, Violation};
 pub(crate) use spawners::Spawners;
+pub use tail::Tail;

@@ -1,33 +1,29 @@
 //! Logs the lines of a command, and keeps the last of them for a message.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::behaviour::{Lines, Setup};
-
-/// How many lines of a command that has failed are shown.
-const LAST_LINES: usize = 5;
+use crate::history::Tail;
 
 /// The end of a command's output. Clones share their lines.
 #[derive(Clone, Default)]
-pub(super) struct LastLines(Arc<Mutex<VecDeque<String>>>);
+pub(super) struct LastLines(Arc<Mutex<Tail>>);
 
 impl LastLines {
+    /// Adds a line of a short command, whose whole output counts as one burst.
     pub(super) fn push(&self, line: &str) {
-        let mut lines = self.0.lock();
-        lines.extend(Some(line.trim_end()).filter(|line| !line.is_empty()).map(str::to_owned));
-        if lines.len() > LAST_LINES {
-            lines.pop_front();
-        }
+        self.0.lock().push(Duration::ZERO, line);
     }
 
-    /// Like [`push`](Self::push), and writes the line to the node's log.
+    /// Adds a line with its time, and writes it to the node's log.
     pub(super) fn log(&self, line: &str, setup: &Setup) {
-        let at = setup.shared.recorder.now().as_secs_f64();
+        let now = setup.shared.recorder.now();
+        let at = now.as_secs_f64();
         setup.machine().log(&format!("{at:10.6} {}: {}\n", setup.label, line.trim_end()));
-        self.push(line);
+        self.0.lock().push(now, line);
     }
 
     /// An output that [logs](Self::log) each line.
@@ -38,11 +34,11 @@ impl LastLines {
     }
 
     pub(super) fn clear(&self) {
-        self.0.lock().clear();
+        *self.0.lock() = Tail::default();
     }
 
     /// A message, and below it the lines.
     pub(super) fn below(&self, message: String) -> String {
-        self.0.lock().iter().fold(message, |text, line| text + "\n" + line)
+        self.0.lock().excerpt().into_iter().fold(message, |text, line| text + "\n" + line)
     }
 }

@@ -1,14 +1,12 @@
 //! Removes from a message what differs between runs with the same bug: numbers, ids, keys and temporary paths.
 
-use regatta_node::history::masked;
+use regatta_node::history::{Tail, masked};
 use regatta_os::files::without_temporary_names;
 
 /// The characters of a message that tell bugs apart. Later ones tend to be a dump of data.
 const CHARS_MAX: usize = 200;
 /// How many words of a checker's text tell its findings apart. Later ones tend to be data.
 const WORDS_OF_CHECKER: usize = 8;
-/// How many of a program's last lines may give the reason for its end.
-const LAST_LINES: usize = 5;
 /// After these words, a number says which error it is.
 const BEFORE_CODES: [&str; 5] = ["code", "errno", "error", "signal", "status"];
 /// Words that look like hexadecimal numbers.
@@ -80,17 +78,9 @@ pub(super) fn without_names(text: &str) -> String {
 
 /// The part of a program's output that most likely says why it has ended with this status.
 pub(super) fn last_words(status: &str, output: &[&str]) -> String {
-    let last = &output[output.len().saturating_sub(LAST_LINES)..];
-    let complaint = last.iter().enumerate().rev().find_map(|(index, line)| {
-        // A time and a process id usually precede the keyword.
-        let lowercase = line.to_ascii_lowercase();
-        let from = ["error", "fatal", "panic"].iter().filter_map(|word| lowercase.find(word)).min()?;
-        // Rust prints the message of a panic below its place.
-        let next = last.get(index + 1).filter(|_| line.ends_with(':')).unwrap_or(&"");
-        Some(format!("{} {next}", &line[from..]))
-    });
+    let complaint = Tail::reason(output);
     // A signal ends a program after any line, unless the program aborts by itself.
-    let last_line = last.last().filter(|_| !status.contains("signal") || status.contains("SIGABRT"));
+    let last_line = output.last().filter(|_| !status.contains("signal") || status.contains("SIGABRT"));
     without_data(complaint.as_deref().or(last_line.copied()).unwrap_or_default())
 }
 
@@ -142,6 +132,8 @@ fn without_random_names(message: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -181,10 +173,43 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_of_a_program_is_its_last_complaint_or_else_its_last_line() {
+    fn the_reason_of_a_program_is_its_complaint_or_else_its_last_line() {
         let log = ["2 Jan [71] FATAL: no page 12", "2 Jan [71] shut down"];
         assert_eq!(last_words("exit status: 1", &log), "FATAL: no page #");
         assert_eq!(last_words("exit status: 1", &["ready", "torn record"]), "torn record");
         assert_eq!(last_words("signal: 11", &["ready"]), "");
+    }
+
+    /// The reason that a finding gets from these bursts of output.
+    fn reason(bursts: &[&str]) -> String {
+        let timed = (0..).map(Duration::from_secs).zip(bursts);
+        let tail: Tail = timed.flat_map(|(at, text)| text.lines().map(move |line| (at, line))).collect();
+        last_words("exit status: 1", &tail.excerpt())
+    }
+
+    #[test]
+    fn the_reason_is_the_first_error_of_the_last_burst() {
+        for count in 0..80 {
+            let notes = "0:30 [Note] closing\n".repeat(count);
+            let burst = format!("0:30 [ERROR] torn page 59\n{notes}0:30 [ERROR] Aborting");
+            assert_eq!(reason(&["0:29 FATAL: no such user", &burst]), "[ERROR] torn page #");
+            assert_eq!(reason(&[&format!("it panicked at x.rs:\ntorn\n{notes}")]), "panicked at x.rs: torn");
+        }
+        assert_eq!(reason(&["FATAL: torn", "shut down"]), "FATAL: torn");
+    }
+
+    #[test]
+    fn a_milder_error_a_note_or_a_stack_frame_does_not_hide_the_reason() {
+        for (output, expected) in [
+            ("ERROR: duplicate\nFATAL: starting up\nPANIC: torn\nPANIC: again", "PANIC: torn"),
+            ("[Note] panic on error is off\n[ERROR] torn", "[ERROR] torn"),
+            ("Traceback:\n    raise ValueError(why)\nValueError: torn", "ValueError: torn"),
+            ("  1.000000 ERROR torn\n  1.000000 ERROR giving up", "ERROR torn"),
+            ("[ERROR] torn\ndb(handle_fatal_signal+0x1c7)", "[ERROR] torn"),
+            ("Assertion failure in purge\n[ERROR] got signal 6", "Assertion failure in purge"),
+            ("WARN read error: torn\nbye", "error: torn"),
+        ] {
+            assert_eq!(reason(&[output]), expected);
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use regatta_node::history::{NO_PANIC, line_time, panics};
+use regatta_node::history::{NO_PANIC, Tail, line_time, panics};
 use regatta_node::instrument::last_panic;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
@@ -17,8 +17,6 @@ pub(crate) const SIMULATION_ENDED: &str = "the program of the simulation has end
 /// How the values of that finding begin if the thread that has ended the program was panicking, as in a hook that exits.
 pub(crate) const DURING_PANIC: &str = "during a panic: ";
 
-/// As many as the other worlds show.
-const LAST_LINES: usize = 5;
 /// An older line is unlikely to give the reason for the end, and different bugs would share it.
 const LATELY: Duration = Duration::from_secs(1);
 
@@ -74,13 +72,13 @@ fn last_lines(session: &Session, node: Option<String>, now: Duration) -> Option<
     let node = node.or_else(|| logs.last_node())?;
     let log = logs.texts().remove(&node)?;
 
-    let recent = log.lines().rev().filter_map(line_time).take_while(|(at, _)| *at + LATELY >= now);
-    let of_service = recent.filter_map(|(_, line)| match line.split_once(" printed: ") {
-        Some((_, printed)) => Some(printed),
-        None => (!line.contains(" regatta::") && !line.contains(" regatta_")).then(|| line.trim()),
+    let recent = log.lines().filter_map(line_time).filter(|(at, _)| *at + LATELY >= now);
+    let of_service = recent.filter_map(|(at, line)| match line.split_once(" printed: ") {
+        Some((_, printed)) => Some((at, printed)),
+        None => (!line.contains(" regatta::") && !line.contains(" regatta_")).then(|| (at, line.trim())),
     });
-    let mut lines: Vec<String> = of_service.take(LAST_LINES).map(str::to_owned).collect();
-    lines.reverse();
+    let tail: Tail = of_service.collect();
+    let mut lines: Vec<String> = tail.excerpt().into_iter().map(str::to_owned).collect();
     if !lines.is_empty() {
         lines.push(format!("in this run, those were the last lines of `{node}`"));
     }

@@ -23,6 +23,7 @@ use super::protocol::{FromNode, LineWriter, Report, STOPPED, ToNode};
 use crate::behaviour::RegistryEntries;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
+use crate::history::{Tail, line_time};
 use crate::world::backend::{Boxed, Capture, ContainerChange, LastWords, NodeControl};
 use crate::world::busy::Busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -38,9 +39,8 @@ pub(super) const HOLD_WITHIN: Duration = Duration::from_secs(5);
 const EXIT_WITHIN: Duration = Duration::from_secs(30);
 /// How long a node may take to sample its processes.
 const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
-/// How long the log of a process that has failed may take to be read, and how many of its lines a finding shows.
+/// How long the log of a process that has failed may take to be read.
 const LOG_WITHIN: Duration = Duration::from_secs(1);
-const LAST_LINES: usize = 5;
 /// Bytes of a node's log that are kept.
 const LOG_BYTES_MAX: usize = 4 << 20;
 
@@ -343,8 +343,10 @@ impl NodeControl for ChildProcess {
     fn last_words(&self) -> Option<LastWords> {
         let status = (*self.exit.borrow())?;
         let log = self.log();
-        let lines: Vec<&str> = log.lines().collect();
-        Some(LastWords { status, lines: lines[lines.len().saturating_sub(LAST_LINES)..].join("\n") })
+        // A printed line has no time, and begins a burst if it follows a logged line.
+        let tail: Tail =
+            log.lines().map(|line| (line_time(line).map_or(Duration::MAX, |(at, _)| at), line)).collect();
+        Some(LastWords { status, lines: tail.excerpt().join("\n") })
     }
 
     fn counts(&self) -> BTreeMap<Key, Counts> {

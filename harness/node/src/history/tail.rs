@@ -1,0 +1,103 @@
+//! The end of a program's output, and the line in it that says why the program has ended.
+//!
+//! A program that gives up reports the cause first. The errors that follow, such as `Aborting`, are the same for every cause.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::logs::line_time;
+
+/// How many of the last lines a finding shows.
+const SHOWN: usize = 5;
+/// How many lines are searched. That leaves room below the cause for a crash report, which has 70 lines in MariaDB.
+const KEPT: usize = 100;
+/// So long a silence ends a burst of output. The program has probably survived the errors before it.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The words that mark an error, the gravest first.
+const KEYWORDS: [&str; 4] = ["panic", "assertion", "fatal", "error"];
+/// A line of such a level only mentions an error.
+const MILD_LEVELS: [&str; 8] = ["trace", "debug", "info", "log", "note", "notice", "warn", "warning"];
+
+/// The last lines of an output, with their times.
+#[derive(Debug, Default)]
+pub struct Tail(VecDeque<(Duration, String)>);
+
+impl Tail {
+    /// Adds a line, unless it is blank.
+    pub fn push(&mut self, at: Duration, line: &str) {
+        let line = line.trim_end();
+        if !line.is_empty() {
+            self.0.push_back((at, line.to_owned()));
+        }
+        if self.0.len() > KEPT {
+            self.0.pop_front();
+        }
+    }
+
+    /// The last lines, below the first error of the last burst. [`Tail::reason`] finds that error in them again.
+    #[must_use]
+    pub fn excerpt(&self) -> Vec<&str> {
+        let lines: Vec<&str> = self.0.iter().map(|(_, line)| line.as_str()).collect();
+        let last = lines.len().saturating_sub(SHOWN);
+        let follows_pause = |index: &usize| self.0[*index].0.saturating_sub(self.0[index - 1].0) >= PAUSE;
+        let burst = (1..lines.len()).rfind(follows_pause).unwrap_or(0);
+        let Some(cause) = first_error(&lines[burst..]).map(|index| burst + index) else {
+            return lines[last..].to_vec();
+        };
+
+        // The message may go on in the next line.
+        let after_cause = cause + 2;
+        if after_cause < last {
+            return [&lines[cause..after_cause], &["…"], &lines[last..]].concat();
+        }
+        let survived = (last..burst).rfind(|index| gravity(lines[*index]).is_some());
+        lines[survived.map_or_else(|| last.min(cause), |index| index + 1)..].to_vec()
+    }
+
+    /// The error in an [excerpt](Self::excerpt), without the time and the process id that usually precede it.
+    #[must_use]
+    pub fn reason(excerpt: &[&str]) -> Option<String> {
+        let last_mention = || excerpt.iter().rposition(|line| keyword(line).is_some());
+        let index = first_error(excerpt).or_else(last_mention)?;
+        let line = excerpt[index];
+        let before =
+            line[..keyword(line)?.0].trim_end_matches(char::is_alphabetic).trim_end_matches(['[', '(', '<']);
+        let error = &line[before.len()..];
+
+        // Rust prints the message of a panic below its place.
+        let next = excerpt.get(index + 1).filter(|_| line.ends_with(':'));
+        Some(next.map_or_else(|| error.to_owned(), |next| format!("{error} {next}")))
+    }
+}
+
+impl<'a> FromIterator<(Duration, &'a str)> for Tail {
+    fn from_iter<I: IntoIterator<Item = (Duration, &'a str)>>(lines: I) -> Self {
+        let mut tail = Self::default();
+        for (at, line) in lines {
+            tail.push(at, line);
+        }
+        tail
+    }
+}
+
+/// The index of the first of the gravest errors.
+fn first_error(lines: &[&str]) -> Option<usize> {
+    let errors = lines.iter().enumerate().filter_map(|(index, line)| Some((gravity(line)?, index)));
+    errors.min().map(|(_, index)| index)
+}
+
+/// The rank in [`KEYWORDS`] of a line that reports an error.
+fn gravity(line: &str) -> Option<usize> {
+    let line = line_time(line).map_or(line, |(_, text)| text);
+    let (from, rank) = keyword(line)?;
+    let is_stack_frame = line.starts_with("  ") || line.starts_with('\t') || line.contains("+0x");
+    let mut words = line[..from].split(|char: char| !char.is_alphabetic());
+    let is_mild = words.any(|word| MILD_LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)));
+    (!is_stack_frame && !is_mild).then_some(rank)
+}
+
+/// The byte offset and the rank of the first keyword in a line.
+fn keyword(line: &str) -> Option<(usize, usize)> {
+    let lowercase = line.to_ascii_lowercase();
+    KEYWORDS.iter().enumerate().filter_map(|(rank, word)| Some((lowercase.find(word)?, rank))).min()
+}

@@ -14,6 +14,7 @@ pub(crate) mod json;
 pub(crate) mod junit;
 pub(crate) mod kept;
 mod log;
+mod losses;
 pub(crate) mod manifest;
 mod moment;
 mod notes;

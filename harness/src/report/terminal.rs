@@ -15,7 +15,7 @@ use regatta_text::{name_text, plural};
 
 use super::notes;
 use super::output::Output;
-use super::{commands, entities, evidence, faults, json, log, moment, processes, tables};
+use super::{commands, entities, evidence, faults, json, log, losses, moment, processes, tables};
 use crate::run::{Job, RunReport};
 
 /// The width of the bar that shows the progress of several runs.
@@ -253,9 +253,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
     }
 
-    /// Writes what the last power cuts have lost. The log has all of it.
+    /// Writes what the last power cuts before the failure have lost. The log has all of it.
     fn lost_files(&mut self, report: &RunReport) {
         let losses = report.artifacts.as_ref().map_or(&[][..], |artifacts| &artifacts.disks.losses);
+        let losses = losses::until(losses, moment::of_failure(&report.findings));
         if report.outcome == Outcome::Pass || losses.is_empty() {
             return;
         }

@@ -35,8 +35,8 @@ pub const NOT_CUT: &str = "power cuts lose nothing in real files";
 const FOLDER_BYTES_MAX: u64 = 512 << 20;
 /// The size of a folder is counted again after so many bytes were written or read.
 const COUNT_EVERY_BYTES: u64 = 16 << 20;
-/// So many of the last losses are kept for the report.
-const LOSSES_MAX: usize = 100;
+/// So many of the last losses are kept. The report shows those before the failure, which many power cuts may follow.
+const LOSSES_MAX: usize = 10_000;
 
 /// How a node ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

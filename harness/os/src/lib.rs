@@ -20,9 +20,10 @@ pub mod files;
 pub mod mounts;
 pub mod platform;
 pub mod programs;
+#[cfg_attr(not(traces_programs), expect(dead_code, reason = "only both front ends together call all of it"))]
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),
-    expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
+    expect(unused_imports, reason = "only the functions of glibc call all of it")
 )]
 pub mod sockets;
 pub mod system;

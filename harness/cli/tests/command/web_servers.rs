@@ -244,3 +244,24 @@ fn an_audit_of_requests_that_were_all_refused_proves_nothing() {
         "not judged",
     );
 }
+
+#[test]
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[ignore = "needs Python"]
+fn a_load_finds_a_service_that_refuses_all_requests_after_a_crash() {
+    let folder = Folder::new();
+    for (at_restart, code, text) in [("rm -f page", 1, "status 404"), (":", 0, "explore-answers-again")] {
+        let script = format!(
+            "if test -e ran; then {at_restart}; else touch ran page; fi; exec /usr/bin/python3 -m http.server 8080"
+        );
+        let scenario = format!(
+            "about = 'x'\nworlds = ['sim']\nnode = [{{ name = 'web' }}, {{ name = 'user' }}]\nstep = [{{ load = 'it' }}]
+            process = [{{ on = 'web', command = ['sh', '-c', '{script}'], ready.port = 8080 }}]
+            [[load]]\nid = 'it'\nfrom = 'user'\nmodel = 'open'\nrate = 5
+            http = {{ to = 'web', port = 8080, name = 'get', path = '/page' }}"
+        );
+        folder.write("it.toml", scenario);
+        let ended = folder.regatta(["explore", "it.toml", "--seeds=1..4", "--faults=crash", "--no-shrink"]);
+        assert_ends(&ended, code, text);
+    }
+}

@@ -72,6 +72,8 @@ pub enum NodeCommand {
     Load { load: usize, to: Vec<Pid>, label: String },
     /// Replies the [`RequestTotals`](crate::load::RequestTotals) of the load with this id.
     RequestTotals { load: String },
+    /// Makes one operation of the load with this index, and fails if that does.
+    ProbeLoad { load: usize },
     /// Replies whether all mailboxes and connection queues are empty.
     IsIdle,
     /// Replies the label of a process, as an `Option<String>`.

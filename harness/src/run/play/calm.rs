@@ -95,11 +95,15 @@ impl ScenarioRunner {
         })
     }
 
+    pub(super) fn expects_answers_again(&self) -> bool {
+        let mut rules = self.session.scenario.expectations.iter().map(|it| &it.rule);
+        rules.any(|rule| matches!(rule, Rule::History(name) if name == ANSWERS_AGAIN))
+    }
+
     /// Waits for what the checker `answers-again` requires, if the file has that checker.
     async fn clients_that_ask_are_answered(&self, since_ns: u64) {
         let session = &self.session;
-        let is_wanted = |rule: &Rule| matches!(rule, Rule::History(name) if name == ANSWERS_AGAIN);
-        if !session.scenario.expectations.iter().any(|it| is_wanted(&it.rule)) {
+        if !self.expects_answers_again() {
             return;
         }
         while !unanswered(&session.shared.recorder.select(&is_about_answers), since_ns).is_empty() {

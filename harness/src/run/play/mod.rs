@@ -3,6 +3,7 @@
 mod attach;
 mod calm;
 mod commands;
+mod load_probes;
 mod loads;
 mod prompt;
 mod rest;

@@ -198,6 +198,7 @@ impl ScenarioRunner {
         }
         if !has_failed() {
             self.stops.during(self.run_expected_commands()).await;
+            self.stops.during(self.probe_loads()).await;
         }
     }
 

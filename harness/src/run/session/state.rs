@@ -62,6 +62,8 @@ pub(crate) struct Results {
     pub(crate) loads: BTreeMap<String, Figures>,
     /// The counts of all their named requests, by the id of the load.
     pub(crate) request_totals: BTreeMap<String, RequestTotals>,
+    /// Whether HTTP loads got an answer when they asked again at the end, by id.
+    pub(crate) load_probes: BTreeMap<String, Result<(), String>>,
     pub(crate) findings: Vec<Finding>,
     /// How the commands that are expectations have ended, by id.
     pub(crate) commands: BTreeMap<String, Result<(), Finding>>,

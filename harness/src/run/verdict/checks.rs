@@ -269,9 +269,15 @@ impl<'a> Checks<'a> {
 
     /// What `answers-again` has examined. It accepts clients that have stopped asking, and does not read the built-in one.
     fn answers_after_faults(&self, run: &FinishedRun<'_>, expectation: &Expectation) -> Checked {
+        let probes = self.session.results.lock().load_probes.clone();
+        if let Some((load, Err(why))) = probes.iter().find(|(_, result)| result.is_err()) {
+            let message = format!("the load `{load}` gets no accepted response once the faults have ended");
+            return Finding { values: Some(why.clone()), ..finding(Outcome::Fail, "", message) }.into();
+        }
+
         let clients = self.clients();
         let has_clients = clients.checkers().iter().any(|checker| *checker != LINEARIZABLE);
-        if !has_clients {
+        if !has_clients && probes.is_empty() {
             // `explore` adds this check before it knows whether the file has clients.
             if expectation.id == swarm::ANSWERS_AGAIN {
                 return Checked::Held(Examined::Ran);
@@ -286,7 +292,7 @@ impl<'a> Checks<'a> {
             "`{ANSWERS_AGAIN}` had nothing to judge: no client got an answer after the faults, and none kept asking"
         );
         Checked::counted(
-            clients.answers().filter(|it| it.begun_ns >= since_ns).count(),
+            clients.answers().filter(|it| it.begun_ns >= since_ns).count() + probes.len(),
             Examined::Answers,
             &if_none,
         )

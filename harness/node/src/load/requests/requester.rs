@@ -63,13 +63,12 @@ impl LoadStates {
 }
 
 impl Requester {
-    /// Sets up the client, and logs its users in. `setup` is that of the node.
+    /// Sets up the client. `setup` is that of the node.
     pub(crate) async fn new(
         load: &Load,
         requests: &Requests,
         setup: &Setup,
         behaviours: &Behaviours,
-        from: &Source,
         states: &LoadStates,
     ) -> Result<Self, LoadError> {
         let unknown = || LoadError::NoPeer("the build of this node has no such request");
@@ -77,10 +76,9 @@ impl Requester {
         let client = match &requests.client {
             RequestClient::Http(given) => {
                 let plan = states.plan(&load.id, given)?;
-                let client =
-                    http::Client::new(load, given, requests.timeout, plan, setup, &hindrances).await?;
-                uncounted_future(client.log_all_in(&Time::of(from, Duration::ZERO))).await;
-                Client::Http(client)
+                Client::Http(
+                    http::Client::new(load, given, requests.timeout, plan, setup, &hindrances).await?,
+                )
             }
             RequestClient::Function { name, args } => {
                 let connect = behaviours.requests.get(name).ok_or_else(unknown)?;
@@ -104,6 +102,25 @@ impl Requester {
         })
     }
 
+    /// Logs the users in, so that no measured operation has to.
+    pub(crate) async fn log_in(&self, from: &Source) {
+        if let Client::Http(client) = &self.client {
+            uncounted_future(client.log_all_in(&Time::of(from, Duration::ZERO))).await;
+        }
+    }
+
+    /// Makes one operation that is not measured. An error is the kind of its failure.
+    pub(crate) async fn probe(&self, from: &Source) -> Result<(), String> {
+        let time = Time::of(from, Duration::ZERO);
+        let mut unread = Stopwatch::since(&time, 0);
+        let request = self.draw();
+        match self.make(request, &mut unread).await {
+            Ok(()) => Ok(()),
+            // The first attempt may only have shown that its user must log in again.
+            Err(_) => self.make(request, &mut unread).await,
+        }
+    }
+
     /// What has hindered requests since the last call.
     pub(super) fn take_hindrances(&self) -> Hindrances {
         std::mem::take(&mut self.hindrances.lock())
@@ -119,9 +136,15 @@ impl Requester {
 
     /// Makes the next request, or sequence of requests. An error is the kind of its failure.
     pub(super) async fn request(&self, watch: &mut Stopwatch<'_>) -> Result<(), String> {
-        let number = self.next_number.fetch_add(self.nodes, Relaxed);
-        let request = LoadRequest { number, key: self.keys.of(number) };
+        self.make(self.draw(), watch).await
+    }
 
+    fn draw(&self) -> LoadRequest {
+        let number = self.next_number.fetch_add(self.nodes, Relaxed);
+        LoadRequest { number, key: self.keys.of(number) }
+    }
+
+    async fn make(&self, request: LoadRequest, watch: &mut Stopwatch<'_>) -> Result<(), String> {
         match &self.client {
             Client::Function(make) => self.call(make, request).await,
             Client::Http(client) => {

@@ -233,6 +233,7 @@ impl Agent {
             }
             NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
             NodeCommand::RequestTotals { load } => reply(self.load_states.totals(&load)),
+            NodeCommand::ProbeLoad { load } => reply(self.probe_load(load).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
             NodeCommand::Label { process } => reply(self.context.shared.registry.label_in_runtime(process)),
             NodeCommand::Check => {
@@ -335,31 +336,39 @@ impl Agent {
         Ok(texts.collect())
     }
 
-    async fn load(&self, load: usize, to: &[Pid], label: &str) -> Result<Option<Figures>, NodeError> {
+    fn source_of_load(&self) -> Source {
         let platform = self.platform.clone();
-        let meter = self.sampler.as_ref().map(|sampler| sampler.meter.clone());
-        let source = Source {
+        Source {
             node: self.node.clone(),
-            meter,
+            meter: self.sampler.as_ref().map(|sampler| sampler.meter.clone()),
             virtual_clock: platform.virtual_clock(),
             time_for_search: load::time_for_search(&self.context.scenario),
             socket: Box::new(move || platform.socket_counts()),
-        };
-        let tally = self.context.shared.tallies.find(label);
+        }
+    }
+
+    /// `None` for a load of messages.
+    async fn requester(&self, load: usize) -> Result<Option<Arc<Requester>>, NodeError> {
         let load = &self.context.scenario.loads[load];
-        let mut client = None;
-        if let Some(requests) = load.round.requests() {
-            let new = Requester::new(
-                load,
-                requests,
-                &self.setup,
-                &self.context.behaviours,
-                &source,
-                &self.load_states,
-            );
-            client = Some(Arc::new(Box::pin(new).await?));
+        let Some(requests) = load.round.requests() else { return Ok(None) };
+        let new = Requester::new(load, requests, &self.setup, &self.context.behaviours, &self.load_states);
+        Ok(Some(Arc::new(Box::pin(new).await?)))
+    }
+
+    async fn probe_load(&self, load: usize) -> Result<(), NodeError> {
+        let client = self.requester(load).await?.ok_or_else(|| NodeError::new("the load has no requests"))?;
+        Box::pin(client.probe(&self.source_of_load())).await.map_err(NodeError::new)
+    }
+
+    async fn load(&self, load: usize, to: &[Pid], label: &str) -> Result<Option<Figures>, NodeError> {
+        let source = self.source_of_load();
+        let tally = self.context.shared.tallies.find(label);
+        let client = self.requester(load).await?;
+        if let Some(client) = &client {
+            Box::pin(client.log_in(&source)).await;
         }
 
+        let load = &self.context.scenario.loads[load];
         let mut figures =
             load::run(load, &source, to, tally.as_deref(), client.clone(), &self.slices).await?;
         if let Some((figures, client)) = figures.as_mut().zip(client) {

@@ -318,3 +318,10 @@ fn eventually(holds: impl Fn() -> bool) -> bool {
     }
     holds()
 }
+
+#[test]
+fn a_program_has_an_address_outside_the_loopback_range_as_in_a_namespace() {
+    let step = shell("test {{ip}} = 10.77.0.1 && getent ahostsv4 n | grep -F {{ip}} && grep -F {{ip}} seen");
+    let program = format!("{IDLE}\nsetup = ['cp', '/etc/hosts', 'seen']");
+    regatta(&project(&format!("step = [{step}]"), &program), RUN, PASS, &["1 passed"]);
+}

@@ -186,7 +186,7 @@ pub(super) fn listed(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
 }
 
 /// The text that the nodes see in place of the machine's `/etc/hosts`.
-pub(super) fn hosts(scenario: &Scenario, address_of: fn(NodeIndex) -> Ipv4Addr) -> String {
+pub(super) fn hosts(scenario: &Scenario, address_of: impl Fn(NodeIndex) -> Ipv4Addr) -> String {
     let nodes = scenario
         .nodes
         .iter()

@@ -10,14 +10,32 @@ use rustix::io::Errno;
 use super::options::Protocol;
 use crate::NodeIndex;
 
-/// The address of a node. It is in the loopback range, so a real socket that is given it cannot leave the machine.
-pub const fn address_of(node: NodeIndex) -> Ipv4Addr {
-    Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + node as u32)
+/// The addresses of the nodes.
+#[derive(Debug, Clone, Copy, Default)]
+pub enum Subnet {
+    /// A real socket that is given such an address cannot leave the machine. A linked service can open real sockets.
+    #[default]
+    Loopback,
+    /// A program that looks for its own address skips the loopback range, and a server may trust clients from there.
+    Private,
+}
+
+impl Subnet {
+    /// The address of a node.
+    pub const fn address_of(self, node: NodeIndex) -> Ipv4Addr {
+        let first = match self {
+            Self::Loopback => Ipv4Addr::new(127, 77, 0, 1),
+            Self::Private => Ipv4Addr::new(10, 77, 0, 1),
+        };
+        Ipv4Addr::from_bits(first.to_bits() + node as u32)
+    }
 }
 
 /// The machines of all nodes.
 #[derive(Default)]
 pub struct Hosts {
+    /// It is set before any socket exists.
+    pub subnet: Subnet,
     by_name: LiteMap<String, NodeIndex>,
     /// By index. A host without power answers nothing.
     has_power: Vec<bool>,
@@ -63,7 +81,7 @@ impl Hosts {
 
     fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
         let IpAddr::V4(ip) = ip else { return None };
-        let index = ip.to_bits().checked_sub(FIRST_ADDRESS.to_bits())? as usize;
+        let index = ip.to_bits().checked_sub(self.subnet.address_of(0).to_bits())? as usize;
         (index < self.has_power.len()).then_some(index)
     }
 
@@ -141,7 +159,7 @@ impl Hosts {
         match to {
             IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
             IpAddr::V4(_) if self.is_local(to) => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V4(_) => address_of(from).into(),
+            IpAddr::V4(_) => self.subnet.address_of(from).into(),
         }
     }
 
@@ -159,7 +177,6 @@ impl Hosts {
     }
 }
 
-const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
 /// The default of `net.ipv4.ip_local_port_range`.
 pub(super) const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 

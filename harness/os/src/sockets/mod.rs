@@ -39,7 +39,7 @@ use std::os::fd::RawFd;
 use std::sync::Arc;
 
 pub(crate) use descriptors::{Descriptor, OptionCall, PipeId, Step, Undecided};
-pub use hosts::address_of;
+pub use hosts::Subnet;
 pub(crate) use options::{Options, Protocol, SocketKind};
 pub(crate) use owners::disown;
 pub use owners::losses;

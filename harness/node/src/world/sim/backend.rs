@@ -13,13 +13,13 @@ use regatta::actor::Spawner;
 use regatta::{Clock, Identity, Incarnation, Runtime};
 use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
-use regatta_os::sockets::address_of;
 use regatta_os::system::start::Start;
 use regatta_os::system::{Escape, HAS_SOCKETS};
 use regatta_scenario::model::{ProcessOrder, TaskOrder, Tcp, TcpChunks};
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
 
+use super::addresses::add_hosts;
 use super::blocking;
 use super::crypto;
 use super::executor::{Kind, OwnerId};
@@ -67,9 +67,8 @@ impl SimBackend {
         if HAS_SOCKETS && context.scenario.nodes.iter().any(|node| node.threads) {
             sim.allow_threads(context.settings.seed);
         }
-        context.shared.set_hosts(&context.scenario, |node| address_of(node).into());
+        add_hosts(&sim, &context.scenario, &context.shared);
         sim.system.with_sockets(|sockets| {
-            context.scenario.nodes.iter().for_each(|node| sockets.stack.hosts.add(&node.name));
             let is_seeded = context.scenario.tcp_chunks == TcpChunks::Seeded;
             sockets.stack.chunks = is_seeded.then(|| Random::apart(context.settings.seed, "tcp chunks"));
         });

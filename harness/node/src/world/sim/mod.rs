@@ -18,6 +18,7 @@
 //! Tokio's own choices, as in `select!`, and statics depend on what the program has done before. So a suite starts itself
 //! anew for each run. A run repeats within one build: another may send other bytes, or draw in another order.
 
+mod addresses;
 mod backend;
 mod blocking;
 mod crypto;

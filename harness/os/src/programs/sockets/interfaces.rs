@@ -8,17 +8,17 @@ use std::net::Ipv4Addr;
 
 use crate::programs::{Kernel, MachineId, Puppet};
 use crate::sockets::abi::addresses::encode;
-use crate::sockets::address_of;
 
 pub(crate) fn boot(kernel: &Kernel, machine: MachineId, init: &mut Puppet) -> io::Result<()> {
     let host = kernel.spec(machine).host;
     kernel.system.sockets().stack.hosts.isolate(host);
+    let subnet = kernel.system.sockets().stack.hosts.subnet;
 
     let address = |ip: Ipv4Addr| encode((ip, 0).into(), false);
     let requests = [
         (libc::SIOCSIFFLAGS, "lo", (libc::IFF_UP as libc::c_short).to_ne_bytes().to_vec()),
         // The label makes it a second address, beside 127.0.0.1.
-        (libc::SIOCSIFADDR, "lo:node", address(address_of(host))),
+        (libc::SIOCSIFADDR, "lo:node", address(subnet.address_of(host))),
     ];
     let socket = init.call(libc::SYS_socket, &[libc::AF_INET.into(), libc::SOCK_DGRAM.into(), 0.into()])?;
     for (request, name, value) in requests {

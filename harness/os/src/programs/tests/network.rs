@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::rig::{Rig, compile};
 use crate::programs::{ChildId, MachineId, PROJECT};
-use crate::sockets::address_of;
+use crate::sockets::Subnet;
 
 #[test]
 fn a_peer_learns_of_a_killed_program_but_not_of_a_power_cut() {
@@ -34,7 +34,10 @@ fn a_machine_has_its_own_localhost_and_lists_the_address_of_its_node() {
 
     assert_eq!(run(&mut rig, server, &["visit", "localhost"]), "0\nEAGAIN\n");
     assert_eq!(run(&mut rig, other, &["visit", "localhost"]), "ECONNREFUSED\n");
-    assert_eq!(run(&mut rig, other, &["addresses"]), format!("127.0.0.1\n{}\n", address_of(1)));
+    assert_eq!(
+        run(&mut rig, other, &["addresses"]),
+        format!("127.0.0.1\n{}\n", Subnet::default().address_of(1))
+    );
 }
 
 #[test]

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::files::{Crash, Files, Life, Writes};
 use crate::programs::{ChildId, Command, Layout, MachineId, MachineSpec, Programs, Settings, Sink};
-use crate::sockets::{Output, Sockets, address_of};
+use crate::sockets::{Output, Sockets, Subnet};
 use crate::system::{Escape, Simulated};
 use crate::threads::{Preemption, Threads};
 
@@ -96,8 +96,9 @@ impl Rig {
         self.files.keep_inodes(name);
         self.system.sockets().stack.hosts.set_power(host, true);
 
-        let hosts = NODES.map(|name| format!("{} {name}\n", address_of(host_of(name)))).concat()
-            + "127.0.0.1 localhost\n";
+        let hosts =
+            NODES.map(|name| format!("{} {name}\n", Subnet::default().address_of(host_of(name)))).concat()
+                + "127.0.0.1 localhost\n";
         let preemption = if self.is_seeded {
             Preemption::seeded(Random::apart(self.seed, name))
         } else {

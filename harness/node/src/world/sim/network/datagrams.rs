@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use litemap::LiteMap;
 use regatta::net::{EcnCodepoint, Received, Route, StreamEvent, Transmit};
 use regatta_os::NodeIndex;
-use regatta_os::sockets::address_of;
+use regatta_os::sockets::Subnet;
 
 use super::streams::StreamTable;
 use crate::fault::capture::Capture;
@@ -45,6 +45,7 @@ pub(crate) type SocketId = u64;
 pub(crate) struct Network {
     pub(crate) emulator: NetworkEmulator,
     pub(crate) capture: Option<Capture>,
+    pub(crate) subnet: Subnet,
     /// Over every datagram: time, sender, receiver, size, content and fate.
     pub(crate) digest: Digest,
     /// Whether a socket of a service or a program has sent a packet to another host.
@@ -81,6 +82,7 @@ impl Network {
         Self {
             emulator,
             capture,
+            subnet: Subnet::default(),
             digest: Digest::default(),
             has_left_a_host: false,
             sockets: LiteMap::new(),
@@ -95,7 +97,7 @@ impl Network {
     fn fresh_address(&mut self, node: NodeIndex) -> SocketAddr {
         let port = self.ports.entry(node).or_insert(PORT_BEFORE_FIRST);
         *port += 1;
-        SocketAddr::from((address_of(node), *port))
+        SocketAddr::from((self.subnet.address_of(node), *port))
     }
 
     /// Opens a socket on a node's host, at its last address if that is free.

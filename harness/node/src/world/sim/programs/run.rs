@@ -10,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use regatta_os::files::{Files, Remover};
 use regatta_os::programs::{self, Layout, Programs, Settings};
-use regatta_os::sockets::address_of;
 use regatta_scenario::Scenario;
 
 use super::inputs::{self, Inputs};
@@ -20,6 +19,7 @@ use crate::history::Logs;
 use crate::world::pulse::Pulse;
 use crate::world::shared_paths::{self, SharedPaths};
 use crate::world::sim::Sim;
+use crate::world::sim::addresses::subnet_of;
 
 /// The files of a scenario may hold secrets.
 pub(super) const ONLY_THE_OWNER: u32 = 0o700;
@@ -70,7 +70,7 @@ impl SimPrograms {
         let layout = Layout {
             data: PathBuf::new(),
             project,
-            hosts: shared_paths::hosts(scenario, address_of),
+            hosts: shared_paths::hosts(scenario, |node| subnet_of(scenario).address_of(node)),
             visible: paths.visible,
             writable: shared_paths::listed(scenario).collect(),
         };

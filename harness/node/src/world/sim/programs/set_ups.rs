@@ -13,7 +13,6 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use regatta_os::programs::MACHINES;
-use regatta_os::sockets::address_of;
 use regatta_os::threads::Preemption;
 use regatta_os::{platform, system};
 use regatta_scenario::Scenario;
@@ -33,6 +32,7 @@ use crate::history::{Logs, Recorder, line_time};
 use crate::program::set_up;
 use crate::world::pulse::Pulse;
 use crate::world::shared_paths;
+use crate::world::sim::addresses::{add_hosts, subnet_of};
 use crate::world::sim::threads::Timing;
 use crate::world::sim::{Sim, SimClock};
 
@@ -163,11 +163,8 @@ impl<'a> Candidate<'a> {
         let Process { on: node, label, .. } = self.process;
         let nodes = &self.scenario.nodes;
         let host = nodes.iter().position(|it| it.name == *node).expect("a process has a node");
-        shared.set_hosts(self.scenario, |node| address_of(node).into());
-        sim.system.with_sockets(|sockets| {
-            nodes.iter().for_each(|node| sockets.stack.hosts.add(&node.name));
-            sockets.stack.hosts.set_power(host, true);
-        });
+        add_hosts(sim, self.scenario, shared);
+        sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(host, true));
 
         let timing =
             Timing { preemption: Preemption::at_wakes(), sync_times: Box::new(|| [Duration::ZERO; 2]) };
@@ -211,7 +208,8 @@ fn key(scenario: &Scenario, process: &Process, program: &Program) -> Option<Stri
     let values: Vec<_> = texts.map(values_in).collect::<Option<_>>()?;
     let nodes = Vec::from_iter(scenario.nodes.iter().map(|node| (&node.name, &node.group)));
 
-    let of_file = (&process.label, &process.on, &program.files, &program.setup, values, nodes);
+    let of_file =
+        (&process.label, &process.on, &program.files, &program.setup, values, nodes, subnet_of(scenario));
     let of_host =
         (Stamp::of(&platform::this_program()), shared_paths::project(), Vec::from_iter(inputs::of_host()));
     Some(hex(digest(&SHA256, format!("{of_file:?} {of_host:?}").as_bytes()).as_ref()))

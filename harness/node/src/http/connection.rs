@@ -63,10 +63,20 @@ impl Connection {
         request.headers_mut().entry(HOST).or_insert_with(|| self.host.clone());
 
         let mut response = pin!(unconstrained(self.sender.try_send_request(request)));
+        let mut has_waited = false;
         let response = poll_fn(|cx| {
+            // This task holds both ends of hyper's channels. If they had its waker, each response would make it run once more.
+            let without_waker = &mut Context::from_waker(Waker::noop());
+            if std::mem::replace(&mut has_waited, true) {
+                self.drive(without_waker);
+                if let Poll::Ready(response) = response.as_mut().poll(without_waker) {
+                    return Poll::Ready(response);
+                }
+            }
+
+            // Only the driver completes the response, so only the driver needs the waker.
             self.drive(cx);
-            // Only the driver completes the response. With the real waker, each response would make the task run once more.
-            response.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+            response.as_mut().poll(without_waker)
         });
         // hyper hands a request back only if it has written no byte of it.
         response.await.map_err(|failed| match failed.message() {

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use hyper::HeaderMap;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use regatta_os::allocation::uncounted_future;
 use tokio::time::Instant;
 
@@ -152,7 +152,7 @@ impl Pool {
             BodyUse::Keep => body = response.read_body().await?,
             BodyUse::Discard => while response.next_part().await?.is_some() {},
         }
-        let kept_for = response.header("Keep-Alive").and_then(keep_alive_timeout);
+        let kept_for = response.headers.get(&KEEP_ALIVE).and_then(keep_alive_timeout);
         server.handle_answered(response.connection, took, kept_for);
         Ok(Reply { status, headers: response.headers, body })
     }
@@ -221,8 +221,9 @@ async fn first_to_end<'a>(attempts: &mut Vec<(&'a Server, Attempt)>) -> (&'a Ser
 }
 
 /// For how long a server keeps an idle connection open, from a header such as `Keep-Alive: timeout=5, max=100`.
-fn keep_alive_timeout(header: &str) -> Option<Duration> {
-    let seconds = header.split(',').find_map(|parameter| parameter.trim().strip_prefix("timeout="))?;
+fn keep_alive_timeout(header: &HeaderValue) -> Option<Duration> {
+    let seconds =
+        header.to_str().ok()?.split(',').find_map(|parameter| parameter.trim().strip_prefix("timeout="))?;
     seconds.parse().ok().map(Duration::from_secs)
 }
 
@@ -237,6 +238,8 @@ pub(super) fn reason(error: &io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split_once(" (os error").map_or(&*text, |(words, _)| words).to_owned()
 }
+
+static KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 
 /// A closed connection can hold its port for a minute. Linux has 28,000 ports, and searches long for one once half are taken.
 const OPENED_MANY: usize = 14_000;

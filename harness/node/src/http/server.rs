@@ -52,17 +52,18 @@ impl Server {
     }
 
     pub(super) fn take_idle(&self) -> Option<Connection> {
-        self.state.lock().check_late_attempt();
+        let mut state = self.state.lock();
+        state.check_late_attempt();
         // A request that cannot be repeated must not meet the close.
-        let idle_max = self.state.lock().keeps_for.map(|time| time - (time / 2).min(CLOSE_MARGIN));
+        let idle_max = state.keeps_for.map(|time| time - (time / 2).min(CLOSE_MARGIN));
         let is_fresh = |connection: &Connection| {
             idle_max.zip(connection.idle_since).is_none_or(|(most, since)| since.elapsed() < most)
         };
 
-        let mut idle = std::iter::from_fn(|| self.state.lock().idle.pop()).filter(is_fresh);
-        idle.find_map(|mut connection| {
+        let State { idle, closes_idle, .. } = &mut *state;
+        std::iter::from_fn(|| idle.pop()).filter(is_fresh).find_map(|mut connection| {
             let is_open = connection.is_reusable();
-            self.state.lock().closes_idle |= !is_open;
+            *closes_idle |= !is_open;
             is_open.then_some(connection)
         })
     }

@@ -3,6 +3,10 @@
 use std::io;
 use std::net::SocketAddr;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -222,6 +226,31 @@ async fn a_stream_that_broke_off_never_ends_well() {
     let mut events = response(text).await.expect("a head").events();
     assert!(events.next().await.is_err());
     assert!(events.next().await.is_err());
+}
+
+#[tokio::test]
+async fn a_response_does_not_wake_the_task_that_is_reading_it() {
+    struct Woken(AtomicBool);
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Relaxed);
+        }
+    }
+    let (listener, address) = listen().await;
+    let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
+    let _server = tokio::spawn(async move { answer_once(&listener, answer).await });
+
+    let woken = Arc::new(Woken(AtomicBool::new(false)));
+    let waker = Waker::from(woken.clone());
+    let pool = Pool::new([address]);
+    let request = Request::new("GET", "/");
+    let mut sent = pin!(async { pool.send(&request).await.expect("an answer") });
+    while sent.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+        tokio::task::yield_now().await;
+        woken.0.store(false, Relaxed);
+    }
+
+    assert!(!woken.0.load(Relaxed));
 }
 
 // Programs rely on these traits, which a field from hyper could take away.

@@ -222,3 +222,19 @@ fn bench_names_itself_and_says_what_is_wrong_with_a_body() {
     assert_ends(&ended, 2, "body.pin is 918273645");
     assert!(lines.try_iter().any(|line| line == "User-Agent: regatta"));
 }
+
+#[test]
+fn a_key_in_graphql_is_replaced_with_a_remark_unless_it_is_literal() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    for (written, sent, is_remarked) in
+        [("{key}", "{issues0}", true), ("{{literal.key}}", "{issues{key}}", false)]
+    {
+        let http = format!("url = '{url}'\nmethod = 'POST'\nbody = \"{{issues{written}}}\\n\"");
+        folder.write("it.toml", scenario("messages = 2\nkeys.count = 1", &http));
+        let ended = folder.regatta(["run", "it.toml"]);
+
+        assert!(lines.try_iter().any(|line| line == sent), "{}", ended.text);
+        assert_eq!(ended.text.contains("write `{ key }`"), is_remarked, "{}", ended.text);
+    }
+}

@@ -12,6 +12,7 @@ mod command_fault;
 mod dilate;
 mod expect;
 mod fault;
+mod graphql;
 mod load;
 mod measured;
 mod nemesis;

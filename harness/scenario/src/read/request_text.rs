@@ -74,7 +74,8 @@ pub(super) fn pieces(text: &str) -> Vec<RequestPiece> {
 
 /// Reports what looks like a placeholder, but is not one.
 pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
-    let help = "the placeholders are `{key}`, `{number}`, `{{env.NAME}}`, `{{user.NAME}}`, `{{row.NAME}}` and `{{kept.NAME}}`";
+    let help = "the placeholders are `{key}`, `{number}`, `{{env.NAME}}`, `{{user.NAME}}`, `{{row.NAME}}` and `{{kept.NAME}}`; \
+                `{{literal.NAME}}` sends `{NAME}`";
     // A column of a spreadsheet may well have a space in its name.
     let is_malformed = |(start, _): (usize, &str)| placeholders(text).all(|(other, _)| other != start);
 
@@ -91,6 +92,9 @@ pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
 
 fn value(placeholder: &str) -> Option<RequestPiece> {
     let (source, name) = placeholder.split_once('.')?;
+    if source == "literal" {
+        return Some(RequestPiece::Text(format!("{{{name}}}")));
+    }
     Some(RequestPiece::Value(ValueSource::from_name(source)?, name.to_owned()))
 }
 

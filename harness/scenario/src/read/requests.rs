@@ -252,6 +252,26 @@ mod tests {
     }
 
     #[test]
+    fn a_placeholder_gets_a_warning_only_where_graphql_selects_fields() {
+        for (body, warns) in [
+            (r#"{"query": "{issues{key}}"}"#, true),
+            (r#"{"query": "query Q {\n pull(id: \"a\") {number} }"}"#, true),
+            ("{issues{{key}}}", true),
+            ("{issues{ key }}", false),
+            ("{issues{{literal.key}}}", false),
+            (
+                r#"{"query": "{i{key}: issue(of: {id: \"a{key}\"}) { id }}", "variables": {"a": "b{key}"}}"#,
+                false,
+            ),
+            (r#"{"query": "tea {key}", "n": {number}}"#, false),
+            ("{id: {key}}", false),
+        ] {
+            let help = help(&format!("path = '/', body = '{body}'"));
+            assert_eq!(help.len(), usize::from(warns), "{body}: {help:?}");
+        }
+    }
+
+    #[test]
     fn a_variable_is_noted_once_and_any_other_placeholder_is_refused() {
         let http = read("path = '/{{env.A}}', headers.B = '{{ env.B }} {{env.A}}'");
         assert_eq!(

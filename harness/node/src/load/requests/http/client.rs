@@ -32,8 +32,9 @@ pub(in crate::load) struct Client {
     timeout: Duration,
     /// A permit for each connection that may carry a request, if there is a limit.
     in_use: Option<Semaphore>,
-    /// Counts the waits for a connection. It is absent if the file sets the limit, which is then a part of the load.
-    hindrances: Option<Arc<Mutex<Hindrances>>>,
+    /// Whether a wait for a connection is a hindrance. A limit that the file sets is a part of the load.
+    counts_waits: bool,
+    hindrances: Arc<Mutex<Hindrances>>,
 }
 
 /// Why a sequence ends at a request.
@@ -71,7 +72,8 @@ impl Client {
             pool,
             timeout,
             in_use: connections(load).map(|most| Semaphore::new(most as usize)),
-            hindrances: given.connections.is_none().then(|| hindrances.clone()),
+            counts_waits: given.connections.is_none(),
+            hindrances: hindrances.clone(),
         })
     }
 
@@ -179,9 +181,8 @@ impl Client {
     async fn exchange(&self, request: &Planned, values: &Values<'_>) -> Result<Reply, Failure> {
         let _permit = match &self.in_use {
             Some(in_use) => {
-                if let Some(hindrances) = self.hindrances.as_ref().filter(|_| in_use.available_permits() == 0)
-                {
-                    hindrances.lock().add(&format!(
+                if self.counts_waits && in_use.available_permits() == 0 {
+                    self.hindrances.lock().add(&format!(
                         "a request waited for one of {CONNECTIONS_DEFAULT} connections; raise `http.connections`"
                     ));
                 }
@@ -189,6 +190,9 @@ impl Client {
             }
             None => None,
         };
+        if let Some(warning) = &request.warning {
+            self.hindrances.lock().add(warning);
+        }
         let reads_body =
             request.variables.iter().any(|it| matches!(it, ResponseVariable::Body | ResponseVariable::Text));
         let body_use = if reads_body { BodyUse::Keep } else { BodyUse::Discard };

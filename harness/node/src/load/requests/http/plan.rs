@@ -37,6 +37,8 @@ pub(super) struct Planned {
     pub(super) given: HttpRequest,
     pub(super) template: Template,
     pub(super) variables: Vec<ResponseVariable>,
+    /// What reports say about each of these requests, if it is probably not sent as it was meant.
+    pub(super) warning: Option<String>,
     pub(super) total: Mutex<RequestTotal>,
 }
 
@@ -128,6 +130,9 @@ impl Planned {
             given: given.clone(),
             template: Template::new(given),
             variables: inspect::variables(given),
+            warning: given.replaced_graphql_field().map(|field| {
+                format!("`{{{field}}}` was replaced in GraphQL; for the field, write `{{ {field} }}`")
+            }),
             total: Mutex::default(),
         }
     }

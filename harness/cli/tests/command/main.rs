@@ -55,6 +55,8 @@ mod simulated_programs;
 mod stored;
 mod terminal;
 mod urls;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod usage;
 mod users_text;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod web_servers;

@@ -22,6 +22,11 @@ pub(crate) trait Machine: Debug + Send + Sync {
     /// Starts a command in the node's data folder, as a new process group.
     fn spawn(&self, command: Command, setup: &Setup) -> io::Result<Spawned>;
 
+    /// Like [`spawn`](Self::spawn), for a command whose processor time still counts for the node after its end.
+    fn spawn_program(&self, command: Command, setup: &Setup) -> io::Result<Spawned> {
+        self.spawn(command, setup)
+    }
+
     /// Where commands find the project.
     fn project(&self) -> io::Result<PathBuf>;
 
@@ -85,11 +90,14 @@ pub(crate) enum Stdout {
 /// Takes each write of a client by itself, with its time since the run's start.
 pub(crate) type TimedWrites = Box<dyn Fn(&[u8], Duration) + Send + Sync>;
 
+/// Waits for the end of a process.
+pub(crate) type Exit = BoxFuture<'static, io::Result<ExitStatus>>;
+
 /// A command that has started.
 pub(crate) struct Spawned {
     pub(crate) group: Arc<dyn Group>,
     /// The status of its first process.
-    pub(crate) exit: BoxFuture<'static, io::Result<ExitStatus>>,
+    pub(crate) exit: Exit,
     /// Passes its two outputs on, and ends when both are closed.
     pub(crate) output: BoxFuture<'static, ()>,
 }

@@ -1,6 +1,6 @@
 //! A command that runs on its node's machine, in any world.
 
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::template::{fill, fill_variables};
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
-use crate::behaviour::machine::{Command, Group, Spawned, Stdout};
+use crate::behaviour::machine::{Command, Exit, Group, Spawned, Stdout};
 
 /// How long the output may go on after the exit. A process that the command has left behind keeps its pipes open.
 const OUTPUT_WITHIN: Duration = Duration::from_millis(200);
@@ -24,14 +24,22 @@ pub(super) struct Child {
     /// Its first word, for messages.
     pub(super) name: String,
     pub(super) group: Arc<dyn Group>,
-    exit: MaybeDone<BoxFuture<'static, io::Result<ExitStatus>>>,
+    exit: MaybeDone<Exit>,
     output: BoxFuture<'static, ()>,
+}
+
+/// What a command is to its node.
+pub(super) enum Role {
+    Program,
+    /// A probe, a set-up, or the command of a step, a fault or an expectation.
+    Tool,
 }
 
 impl Child {
     /// # Errors
     /// Why it has not started.
     pub(super) fn start(
+        role: Role,
         line: &CommandLine,
         stdout: Stdout,
         stderr: Lines,
@@ -41,7 +49,10 @@ impl Child {
         let name = name_text(arguments.first().ok_or("the command is empty")?);
         let command = Command { arguments, env: fill_variables(line, setup)?, stdout, stderr };
 
-        let spawned = setup.machine().spawn(command, setup);
+        let spawned = match role {
+            Role::Program => setup.machine().spawn_program(command, setup),
+            Role::Tool => setup.machine().spawn(command, setup),
+        };
         let Spawned { group, exit, output } = spawned.map_err(|error| match error.kind() {
             ErrorKind::NotFound if name.contains('/') => {
                 format!(

@@ -17,7 +17,7 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::child::Child;
+use super::child::{Child, Role};
 use super::history::PrintedHistory;
 use super::output::LastLines;
 use super::probe::{NoAnswer, ask, ask_until};
@@ -121,7 +121,8 @@ impl Started {
         let history = program.prints_history.then(|| Arc::new(PrintedHistory::new(setup.clone())));
         let stdout =
             history.clone().map_or_else(|| Stdout::Lines(last_lines.logging(&setup)), PrintedHistory::stdout);
-        let child = Child::start(&program.command, stdout, last_lines.logging(&setup), &setup)?;
+        let child =
+            Child::start(Role::Program, &program.command, stdout, last_lines.logging(&setup), &setup)?;
         let stopping = setup.stopping();
 
         let started = Arc::new(Self {
@@ -240,7 +241,8 @@ impl Started {
 
         self.last_lines.clear();
         let log = || self.last_lines.logging(&self.setup);
-        let child = Child::start(&self.program.command, Stdout::Lines(log()), log(), &self.setup)?;
+        let child =
+            Child::start(Role::Program, &self.program.command, Stdout::Lines(log()), log(), &self.setup)?;
         *self.group.lock() = child.group.clone();
         self.awaits_restart.store(false, Relaxed);
         self.setup.shared.touch();

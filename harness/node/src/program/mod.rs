@@ -34,6 +34,8 @@ pub use life::UNCLEAN_STOP;
 pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;
+#[cfg(target_os = "linux")]
+pub(crate) use real::SpentTime;
 pub(crate) use real::memory_kib;
 pub use restart::Restarting;
 pub(crate) use set_up::set_up;

@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::child::Child;
+use super::child::{Child, Role};
 use super::files::{CommandFiles, CommandOf, Transcript};
 use super::output::LastLines;
 use super::template::fill;
@@ -155,7 +155,8 @@ async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) ->
         let printed = printed.clone();
         Lines::new(move |line| take(&printed, line))
     };
-    let child = Child::start(line, Stdout::Lines(lines(Printed::stdout)), lines(Printed::stderr), setup);
+    let child =
+        Child::start(Role::Tool, line, Stdout::Lines(lines(Printed::stdout)), lines(Printed::stderr), setup);
     let child = child.map_err(NoAnswer::Broken)?;
     let name = child.name.clone();
 

@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use regatta_scenario::model::Program;
 
-use super::child::Child;
+use super::child::{Child, Role};
 use super::output::LastLines;
 use super::template::fill;
 use crate::behaviour::Setup;
@@ -38,7 +38,8 @@ pub(crate) async fn set_up(program: &Program, setup: &Setup) -> Result<(), Strin
 
     for line in &program.setup {
         let last = LastLines::default();
-        let child = Child::start(line, Stdout::Lines(last.logging(setup)), last.logging(setup), setup)?;
+        let child =
+            Child::start(Role::Tool, line, Stdout::Lines(last.logging(setup)), last.logging(setup), setup)?;
         let name = child.name.clone();
         let status = child.finish().await?;
         if !status.success() {

@@ -15,8 +15,9 @@ pub(super) fn of_child(pid: u32) -> Option<Usage> {
 }
 
 /// What the processes below a waiter have used. `counts_node`: whether the node's own process runs code of the service.
+/// `of_ended` reads the time of the programs that the node has waited for.
 #[cfg(target_os = "linux")]
-pub(super) fn below(waiter: u32, counts_node: bool) -> Usage {
+pub(super) fn below(waiter: u32, counts_node: bool, of_ended: impl Fn() -> Duration) -> Usage {
     const INIT: u32 = 1;
     /// The harness's own process on the node.
     const NODE: u32 = 2;
@@ -35,8 +36,8 @@ pub(super) fn below(waiter: u32, counts_node: bool) -> Usage {
         pids().into_iter().filter(|pid| is_of_service(*pid)).filter_map(|pid| memory_kib(&folder(pid))).sum();
     let time = total_time(pids, |pid| {
         let (own, of_children) = times(&folder(pid))?;
-        // Init inherits the processes whose parents have ended. Those that end below the node are probes and set-ups.
-        let mut time = if pid == NODE { Duration::ZERO } else { of_children };
+        // Init inherits the processes whose parents have ended. The node's children include probes and set-ups.
+        let mut time = if pid == NODE { of_ended() } else { of_children };
         if is_of_service(pid) {
             // Ticks are too coarse for a short load.
             time += outer_pids.get(&pid).and_then(|outer| exact_time(*outer)).unwrap_or(own);
@@ -96,7 +97,7 @@ fn times(process: &Path) -> Option<(Duration, Duration)> {
 
 /// The processor time of a process to the nanosecond, with that of its threads that have ended.
 #[cfg(target_os = "linux")]
-fn exact_time(pid: u32) -> Option<Duration> {
+pub(super) fn exact_time(pid: u32) -> Option<Duration> {
     let pid = pid.try_into().ok()?;
     let mut clock = 0;
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -108,7 +109,7 @@ fn exact_time(pid: u32) -> Option<Duration> {
 }
 
 #[cfg(not(target_os = "linux"))]
-const fn exact_time(_: u32) -> Option<Duration> {
+pub(super) const fn exact_time(_: u32) -> Option<Duration> {
     None
 }
 

@@ -8,7 +8,7 @@ pub struct NodeUsage {
     pub node: String,
     /// Its processor time for each second of the load, warm-up included.
     pub cores: f64,
-    /// Its resident memory when the load ended. A page that several processes share counts once.
+    /// The most resident memory that it was seen to have. A page that several processes share counts once.
     pub memory_kib: u64,
 }
 

@@ -13,7 +13,7 @@ words! {
     pub enum NodeFigure {
         /// Processor time for each answered request, in microseconds.
         ProcessorTime = "cpu_us_per_request",
-        /// Resident memory at the end of the load, in MiB.
+        /// The most resident memory that was seen during the load or at its end, in MiB.
         Memory = "memory_mib",
     }
 }

@@ -106,7 +106,8 @@ impl ScenarioRunner {
         load: &Load,
         senders: &[(NodeHandle, NodeCommand)],
     ) -> Result<Figures, StepError> {
-        let (mut figures, mut meter) = (None, Meter::default());
+        let mut figures = None;
+        let mut meter = Meter::new(&self.session.scenario);
         for _ in 0..load.slices.max(1) {
             let _turn = self.take_turn().await?;
             let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));

@@ -1,6 +1,7 @@
 //! What the nodes and the switch use during a load, in a world that knows that.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use regatta_node::world::RunUsage;
@@ -14,20 +15,33 @@ use crate::world::Cluster;
 const SWITCH: &str = "(switch)";
 /// A switch that needs this share of its thread has frames waiting most of the time.
 const SWITCH_CORES_MAX: f64 = 0.8;
+/// The pauses between looks at the memory of programs double from the first to the longest. A look walks the page tables of
+/// each process, which can delay a request, so there are few.
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The sum over the slices of a load.
-#[derive(Default)]
+/// The sum of the time, and the most memory, over the slices of a load.
 pub(super) struct Meter {
+    has_programs: bool,
     elapsed: Duration,
     used: Option<RunUsage>,
 }
 
 impl Meter {
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let has_programs = scenario.processes.iter().any(|process| process.program.is_some());
+        Self { has_programs, elapsed: Duration::ZERO, used: None }
+    }
+
     /// Adds what is used while `slice` runs.
     pub(super) async fn during<T>(&mut self, cluster: &Cluster, slice: impl Future<Output = T>) -> T {
         let Some(before) = cluster.usage() else { return slice.await };
         let begun = Instant::now();
-        let result = slice.await;
+        let result = tokio::select! {
+            biased;
+            result = slice => result,
+            never = self.watch_memory(cluster), if self.has_programs => match never {},
+        };
         self.elapsed += begun.elapsed();
 
         let (after, used) = (cluster.usage().unwrap_or_default(), self.used.get_or_insert_default());
@@ -39,9 +53,23 @@ impl Meter {
         for (node, now) in after.nodes {
             let (sum, earlier) = (used.nodes.entry(node).or_default(), before.nodes.get(&node));
             sum.time += now.time.saturating_sub(earlier.map_or(Duration::ZERO, |it| it.time));
-            sum.memory_kib = now.memory_kib;
+            sum.memory_kib = sum.memory_kib.max(now.memory_kib);
         }
         result
+    }
+
+    /// A program may have a process for each connection, as PostgreSQL has. Those processes are gone when the load has ended.
+    async fn watch_memory(&mut self, cluster: &Cluster) -> Infallible {
+        let mut pause = PAUSE_FIRST;
+        loop {
+            tokio::time::sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
+
+            for (node, now) in cluster.usage().unwrap_or_default().nodes {
+                let most = self.used.get_or_insert_default().nodes.entry(node).or_default();
+                most.memory_kib = most.memory_kib.max(now.memory_kib);
+            }
+        }
     }
 
     /// Adds the sums to the figures of the load.

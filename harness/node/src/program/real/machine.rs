@@ -14,6 +14,7 @@ use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::processes::Processes;
+use super::spent::SpentTime;
 use super::timed_output::TimedOutput;
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
@@ -73,6 +74,12 @@ impl Machine for RealMachine {
             exit: Box::pin(async move { process.wait().await }),
             output: Box::pin(output.map(drop)),
         })
+    }
+
+    fn spawn_program(&self, command: Command, setup: &Setup) -> io::Result<Spawned> {
+        let spent = SpentTime::of(&setup.shared.folders.root()?, &setup.node);
+        let spawned = self.spawn(command, setup)?;
+        Ok(Spawned { exit: spent.add_at(spawned.exit), ..spawned })
     }
 
     fn project(&self) -> io::Result<PathBuf> {

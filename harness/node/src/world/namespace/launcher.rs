@@ -20,6 +20,7 @@ use super::mounts::Mounts;
 use super::switch::Switch;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
+use crate::program::SpentTime;
 use crate::world::backend::{Boxed, Capture, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
@@ -112,7 +113,14 @@ impl NamespaceLauncher {
         let mounts = Mounts::prepare(self.folder.lock().as_ref().ok_or_else(is_over)?, name, &shared);
         let mounts =
             mounts.map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
-        Machine::start(command, Role { index, name, has_own_work, pauses_programs }, mounts, &self.switch)
+        let spent = SpentTime::of(&self.folder.lock().as_ref().ok_or_else(is_over)?.data(), name);
+        Machine::start(
+            command,
+            Role { index, name, has_own_work, pauses_programs },
+            mounts,
+            spent,
+            &self.switch,
+        )
     }
 
     fn launch(&self, launch: NodeLaunch, program: &Path, identity: &Path) -> Result<Launched, StartError> {

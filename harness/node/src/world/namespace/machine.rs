@@ -24,6 +24,7 @@ use super::init::CONTINUE_NODE;
 use super::interface;
 use super::mounts::Mounts;
 use super::switch::{Port, Switch};
+use crate::program::SpentTime;
 use crate::world::backend::{Boxed, Usage};
 use crate::world::process::Enclosure;
 use crate::world::usage;
@@ -52,6 +53,9 @@ pub(super) struct Machine {
     links: Mutex<Option<Links>>,
     /// The processor time at the last look.
     time: Mutex<Duration>,
+    spent: SpentTime,
+    /// The part of `spent` that is from earlier starts of the node.
+    spent_before: Duration,
 }
 
 struct Links {
@@ -66,6 +70,7 @@ impl Machine {
         mut command: Command,
         role: Role<'_>,
         mounts: Mounts,
+        spent: SpentTime,
         switch: &Arc<Switch>,
     ) -> io::Result<(Self, Child)> {
         let (control, inner) =
@@ -105,6 +110,8 @@ impl Machine {
             switch: switch.clone(),
             links: Mutex::new(Some(Links { control, port })),
             time: Mutex::default(),
+            spent_before: spent.read(),
+            spent,
         };
         Ok((machine, waiter))
     }
@@ -112,8 +119,10 @@ impl Machine {
     /// One that has ended keeps its time, and has no memory.
     pub(super) fn usage(&self) -> Usage {
         let runs = self.links.lock().is_some();
-        let now = if runs { usage::below(self.waiter, self.has_own_work) } else { Usage::default() };
-        // The time of a process is gone once the node has waited for it.
+        let of_ended = || self.spent.read().saturating_sub(self.spent_before);
+        let now =
+            if runs { usage::below(self.waiter, self.has_own_work, of_ended) } else { Usage::default() };
+        // The time of a probe is gone once the node has waited for it.
         let mut time = self.time.lock();
         *time = now.time.max(*time);
         Usage { time: *time, ..now }

@@ -25,7 +25,7 @@ use crate::world::usage;
 pub struct LocalLauncher {
     context: Arc<RunContext>,
     network: LoopbackNetwork,
-    starts: Mutex<Vec<Start>>,
+    starts: Mutex<Vec<Arc<Mutex<Start>>>>,
 }
 
 /// One start of a node.
@@ -35,6 +35,13 @@ struct Start {
     pid: Option<u32>,
     /// Its processor time when it was last seen.
     time: Duration,
+}
+
+impl Start {
+    /// Notes its time before a signal ends it. Reading the memory too would delay the signal.
+    fn keep_time(&mut self) {
+        self.time = self.pid.and_then(usage::exact_time).unwrap_or(self.time);
+    }
 }
 
 impl LocalLauncher {
@@ -50,10 +57,12 @@ impl LocalLauncher {
         command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let process = platform::spawning(|| command.spawn())?;
-        self.starts.lock().push(Start { node: launch.index, pid: Some(process.id()), time: Duration::ZERO });
+        let start = Start { node: launch.index, pid: Some(process.id()), time: Duration::ZERO };
+        let start = Arc::new(Mutex::new(start));
+        self.starts.lock().push(start.clone());
 
         Ok(Launched {
-            enclosure: Arc::new(ProcessGroup(Pid::from_child(&process))),
+            enclosure: Arc::new(ProcessGroup { id: Pid::from_child(&process), start }),
             process,
             identity: identity.to_owned(),
             data,
@@ -79,7 +88,8 @@ impl Launcher for LocalLauncher {
 
     fn usage(&self) -> Option<RunUsage> {
         let mut all = RunUsage::default();
-        for start in &mut *self.starts.lock() {
+        for start in &*self.starts.lock() {
+            let mut start = start.lock();
             let now = start.pid.and_then(usage::of_child);
             start.pid = start.pid.filter(|_| now.is_some());
             let now = now.unwrap_or_default();
@@ -94,15 +104,19 @@ impl Launcher for LocalLauncher {
 }
 
 /// The process group that a node's program leads.
-struct ProcessGroup(Pid);
+struct ProcessGroup {
+    id: Pid,
+    start: Arc<Mutex<Start>>,
+}
 
 impl Enclosure for ProcessGroup {
     fn signal(&self, signal: Signal) -> Boxed<()> {
-        let _exited = kill_process_group(self.0, signal);
+        self.start.lock().keep_time();
+        let _exited = kill_process_group(self.id, signal);
         Box::pin(ready(()))
     }
 
     fn abandon(&self) -> bool {
-        kill_process_group(self.0, Signal::KILL).is_ok()
+        kill_process_group(self.id, Signal::KILL).is_ok()
     }
 }

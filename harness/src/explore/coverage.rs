@@ -6,6 +6,7 @@ use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{CheckResult, Examined};
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
+use regatta_scenario::model::Tolerance;
 use regatta_scenario::swarm::{ANSWERS_AGAIN, NO_PANIC};
 use regatta_text::plural;
 
@@ -149,7 +150,11 @@ impl Coverage {
         shown.notes = self.notes.shown();
         shown.notes.extend(self.not_cut.clone().or_else(|| source.untested_files()));
         shown.warnings = self.warnings.shown();
-        shown.warnings.extend(self.failed_faults.warnings());
+        if source.rehearsed().is_some_and(|(file, _)| file.tolerates(Tolerance::IdleFaults)) {
+            shown.warnings.extend(self.failed_faults.untested());
+        } else {
+            shown.untested_faults = self.failed_faults.untested().collect();
+        }
         if self.runs_with_added_faults > 0 && self.runs_with_faults == 0 {
             shown.warnings.push(format!(
                 "no added fault has reached anything in {}; explore more seeds or other `--faults`, \

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use regatta_scenario::model::{Action, FaultKind, Nemesis, NodeFault, Scenario};
 use regatta_text::name_text;
 
 use crate::run::{FAULT_FAILED, RunReport};
@@ -18,8 +19,12 @@ pub(super) struct FailedFaults {
 
 impl FailedFaults {
     pub(super) fn add(&mut self, report: &RunReport, seed: u64) {
-        for fault in &report.scenario.command_faults {
-            if report.effective_faults().contains_key(fault.name.as_str()) {
+        for (index, fault) in report.scenario.command_faults.iter().enumerate() {
+            let effective = report.effective_faults();
+            if ids_of(index, &report.scenario)
+                .chain([fault.name.as_str()])
+                .any(|id| effective.contains_key(id))
+            {
                 self.succeeded.insert(fault.name.clone());
             } else if let Some(why) = why_failed(report, &fault.name)
                 && self.failures.get(&fault.name).is_none_or(|(lowest, _)| seed < *lowest)
@@ -29,7 +34,8 @@ impl FailedFaults {
         }
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+    /// A sentence for each command that has never succeeded.
+    pub(super) fn untested(&self) -> impl Iterator<Item = String> {
         let untested = self.failures.iter().filter(|(name, _)| !self.succeeded.contains(*name));
         untested.map(|(name, (seed, why))| {
             format!(
@@ -38,6 +44,20 @@ impl FailedFaults {
             )
         })
     }
+}
+
+/// The ids under which steps and nemeses strike with the definition that has this index.
+fn ids_of(defined: usize, scenario: &Scenario) -> impl Iterator<Item = &str> {
+    let of_steps = scenario.steps.iter().filter_map(|step| match &step.action {
+        Action::Fault(fault) => Some(fault),
+        _ => None,
+    });
+    of_steps.chain(scenario.nemeses.iter().flat_map(Nemesis::faults)).filter_map(move |fault| {
+        match fault.kind {
+            FaultKind::Nodes(NodeFault::Command { index, .. }, _) if index == defined => fault.id.as_deref(),
+            _ => None,
+        }
+    })
 }
 
 fn why_failed<'a>(report: &'a RunReport, name: &str) -> Option<&'a str> {

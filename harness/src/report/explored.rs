@@ -161,6 +161,10 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
         if exploration.findings.is_empty() && exploration.limits.is_empty() {
             untested_checks(out, source);
         }
+        for why in &source.untested_faults {
+            let remedy = "mend the command, or explore more seeds";
+            entry(out, "invalid", yellow, &format!("{}: {why}; {remedy}", source.name));
+        }
         for (step, counts) in &source.tolerated_steps {
             let remedy = "if it is a check, make its command an `[[expect]]`";
             entry(out, "tolerated", yellow, &format!("{step} in {}: {counts}; {remedy}", source.name));
@@ -322,6 +326,9 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         }
         0 if exploration.runs.unjudged == exploration.runs.total => {
             ("no run was judged".to_owned(), Style::new().yellow())
+        }
+        0 if exploration.sources.iter().any(|source| !source.untested_faults.is_empty()) => {
+            ("an invalid search: a fault's command never succeeded".to_owned(), Style::new().yellow())
         }
         0 if untested > 0 => (
             format!("an invalid search: {} not judged under faults", plural(untested, "check")),

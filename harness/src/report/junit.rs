@@ -96,7 +96,8 @@ fn problem(source: &Source, exploration: &Exploration) -> Option<Problem> {
                 let untested = source
                     .untested_checks()
                     .next()
-                    .map(|id| format!("`{id}` was judged in no run with faults"));
+                    .map(|id| format!("`{id}` was judged in no run with faults"))
+                    .or_else(|| source.untested_faults.first().cloned());
                 let message = limit.map(|limit| limit.finding.message.clone()).or(untested)?;
                 Some(Problem { element: "error", ..skipped(&message) })
             }

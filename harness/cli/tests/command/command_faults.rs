@@ -91,6 +91,16 @@ fn an_undo_waits_for_a_node_that_another_fault_has_ended() {
 }
 
 #[test]
+fn another_fault_of_the_nemesis_does_not_make_up_for_a_command_that_never_succeeds() {
+    let rest = step("await = 'faults.other.hits == 1 && !faults.it.active'")
+        + "[command_faults.other]\non = 'n2'\ncommand = ['true']
+           [[nemesis]]\nstrikes = [{ at = '0s', command = 'it' }, { at = '1ms', command = 'other' }]";
+    let file = with_fault("on = 'n1'\ncommand = ['false']") + &rest;
+    ends_with(&file, 2, &["succeeded in no strike", "`false` has ended with"]);
+    ends_with(&format!("tolerate = ['idle-faults']\n{file}"), 0, &["succeeded in no strike"]);
+}
+
+#[test]
 fn a_fault_that_cannot_begin_or_end_never_passes() {
     let nemesis = step("sleep = '500ms'") + "[[nemesis]]\nstrikes = [{ at = '0s', command = 'it' }]";
     let is_down = step("kill = { node = 'n1' }") + STRIKE;
@@ -143,12 +153,15 @@ fn explore_schedules_a_command_and_the_shrunk_file_replays_it() {
 
 #[test]
 #[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
-fn explore_warns_of_a_command_that_never_succeeds() {
+fn a_search_is_invalid_if_a_command_never_succeeds() {
     let folder = Folder::new();
-    for (command, warns) in [("false", true), ("no-such-tool", true), ("true", false)] {
+    for (command, tolerate, code) in
+        [("false", "", 2), ("no-such-tool", "", 2), ("false", "'idle-faults'", 0), ("true", "", 0)]
+    {
         let file = with_fault(&format!("on = 'n1'\ncommand = ['{command}']")) + &step("sleep = '1s'");
-        folder.write("it.toml", format!("worlds = ['sim']\ncalm = '1s'\n{file}"));
+        folder.write("it.toml", format!("worlds = ['sim']\ncalm = '1s'\ntolerate = [{tolerate}]\n{file}"));
         let ended = folder.regatta(["explore", "it.toml", "--seeds=1..3", "--faults=command", "--jobs=1"]);
-        assert_eq!(ended.text.contains("`it` has never succeeded"), warns, "{}", ended.text);
+        assert_eq!(ended.text.contains("`it` has never succeeded"), command != "true", "{}", ended.text);
+        assert_eq!(ended.code, Some(code), "{}", ended.text);
     }
 }

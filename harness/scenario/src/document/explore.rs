@@ -13,7 +13,7 @@ pub const SCHEMA: &str = "regatta.explore/4";
 
 /// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty. So are
 /// the `faults` and `fault_points` of versions 1 and 2, and what version 4 has added: known bugs, tolerated steps, the
-/// counts of checks, limits, and the notes of findings.
+/// counts of checks, limits, untested faults, and the notes of findings.
 pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 
 /// The whole document.
@@ -132,6 +132,9 @@ pub struct Source {
     /// Its `run` steps that have not always succeeded, by id or number. Under added faults, that is no finding.
     #[serde(default)]
     pub tolerated_steps: BTreeMap<String, ToleratedStep>,
+    /// A sentence for each fault whose command has failed, and has succeeded in no run. Each makes the search invalid.
+    #[serde(default)]
+    pub untested_faults: Vec<String>,
 }
 
 /// The runs that have judged an expectation, with evidence.
@@ -298,6 +301,7 @@ impl Exploration {
                 has_passed && self.sources.iter().any(|it| it.untested_checks().next().is_some()),
                 exit::INVALID,
             ),
+            (has_passed && self.sources.iter().any(|it| !it.untested_faults.is_empty()), exit::INVALID),
             (self.phase == Phase::Interrupted, exit::INTERRUPTED),
             (!self.wrong.is_empty(), exit::BAD_FILE),
             (self.runs.unjudged == self.runs.total, exit::INVALID),

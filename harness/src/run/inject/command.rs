@@ -224,7 +224,7 @@ impl Strike {
         Ok(())
     }
 
-    /// Other faults can make any command fail, so only one that cannot start keeps the run from passing.
+    /// Other faults can make any command fail, so a failure is a warning. The verdict asks whether it has ever succeeded.
     fn report_to_nemesis(&self, fault: &Fault, failure: Failure) {
         let session = &self.injector.session;
         match failure {

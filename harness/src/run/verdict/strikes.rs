@@ -45,7 +45,8 @@ struct Strike {
     empty_nodes: Vec<String>,
     /// Whether its nodes lose what they have in memory.
     is_crash: bool,
-    is_command: bool,
+    /// The index of its definition, if it is a command.
+    command: Option<usize>,
     effect: Effect,
 }
 
@@ -75,7 +76,7 @@ impl<'a> Strikes<'a> {
         let mut all = faults(session);
         all.extend(kills(session));
         // A command can act on other nodes than its own.
-        for strike in all.iter_mut().filter(|it| !it.is_command) {
+        for strike in all.iter_mut().filter(|it| it.command.is_none()) {
             strike.empty_nodes =
                 strike.nodes.extract_if(.., |node| is_empty(&session.scenario, node)).collect();
         }
@@ -160,6 +161,15 @@ impl<'a> Strikes<'a> {
         })
     }
 
+    /// The names of the commands that a nemesis has tried, and that have succeeded in no strike.
+    fn failed_commands(&self) -> BTreeSet<&str> {
+        let succeeded: BTreeSet<_> =
+            self.all.iter().filter(|it| it.has_reached()).filter_map(|it| it.command).collect();
+        let tried = self.all.iter().filter(|it| matches!(it.origin, FaultOrigin::Nemesis(_)));
+        let failed = tried.filter_map(|it| it.command).filter(|index| !succeeded.contains(index));
+        failed.map(|index| self.session.scenario.command_faults[index].name.as_str()).collect()
+    }
+
     /// The faults that have reached nothing, or that nothing has tested.
     pub(super) fn gaps(&self) -> Vec<Gap> {
         let Session { scenario, shared, world, .. } = self.session;
@@ -168,7 +178,8 @@ impl<'a> Strikes<'a> {
         let effective: BTreeSet<_> = effective.map(|it| it.origin).collect();
         let loads = timeline(scenario, &shared.recorder.select(&is_shown)).loads;
         let last_reads = self.last_reads();
-        let mut gaps = Vec::new();
+        let failed_commands = self.failed_commands();
+        let mut gaps = Vec::from_iter(failed_commands.iter().copied().map(never_succeeded));
         for ((origin, name, begun), strikes) in self.groups() {
             let hits: Vec<&Strike> = strikes.iter().copied().filter(|it| it.has_reached()).collect();
             let empty: BTreeSet<&String> = strikes.iter().flat_map(|it| &it.empty_nodes).collect();
@@ -189,7 +200,7 @@ impl<'a> Strikes<'a> {
                 gaps.push(Gap::Warning(format!("{placed} did nothing: no process or load runs on {empty}")));
             } else if line.is_some() {
                 gaps.push(idle(&fault, line));
-            } else if effective.contains(&origin) {
+            } else if effective.contains(&origin) && !failed_commands.contains(name) {
                 gaps.push(Gap::Warning(format!("{placed} did nothing: it never struck, or nothing met it")));
             }
         }
@@ -316,6 +327,12 @@ fn idle(what: &str, line: Option<usize>) -> Gap {
     Gap::IdleFault(Finding { line, ..finding(Outcome::Invalid, "fault", message) })
 }
 
+fn never_succeeded(name: &str) -> Gap {
+    let message =
+        format!("the fault `{}` did nothing: its command has succeeded in no strike", name_text(name));
+    Gap::IdleFault(finding(Outcome::Invalid, "fault", message))
+}
+
 fn faults(session: &Session) -> Vec<Strike> {
     let counts = session.cluster.counts();
     let strikes = session.faults.records().into_iter().map(|(key, record)| {
@@ -336,7 +353,7 @@ fn faults(session: &Session) -> Vec<Strike> {
             nodes: if has_hit_nodes { record.nodes } else { Vec::new() },
             empty_nodes: Vec::new(),
             is_crash,
-            is_command: matches!(of_nodes, Some(NodeFault::Command { .. })),
+            command: if let Some(NodeFault::Command { index, .. }) = of_nodes { Some(index) } else { None },
             effect: match of_nodes {
                 Some(fault) if fault.is_instant() => Effect::Instant,
                 Some(fault) if is_crash || fault == NodeFault::Pause => Effect::StopsNodes,
@@ -361,7 +378,7 @@ fn kills(session: &Session) -> Vec<Strike> {
         nodes: results.steps[index].killed.clone(),
         empty_nodes: Vec::new(),
         is_crash: true,
-        is_command: false,
+        command: None,
         effect: Effect::Instant,
     });
     strikes.filter(Strike::has_reached).collect()

@@ -150,6 +150,7 @@ fn sources(document: &Exploration) -> Markup {
         @for source in &document.sources {
             @for check in &source.unjudged_checks { p.note { code { (check.id) } " in " (source.name) ": " (prose(&check.reason)) } }
             @for id in source.untested_checks() { p.note { code { (id) } " in " (source.name) ": judged in no run with faults" } }
+            @for why in &source.untested_faults { p.note { (source.name) ": " (prose(why)) } }
             @for (step, counts) in &source.tolerated_steps { p.note { code { (step) } " in " (source.name) ": " (prose(&counts.to_string())) } }
             @for bug in &source.known { p.note { "Known, in " (plural(bug.runs, "run")) " of " (source.name) ": " code { (bug.signature) } " (" (bug.reason) ")" } }
             @for note in &source.notes { p.note { (source.name) ": " (prose(note)) } }

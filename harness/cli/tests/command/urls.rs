@@ -237,4 +237,8 @@ fn a_key_in_graphql_is_replaced_with_a_remark_unless_it_is_literal() {
         assert!(lines.try_iter().any(|line| line == sent), "{}", ended.text);
         assert_eq!(ended.text.contains("write `{ key }`"), is_remarked, "{}", ended.text);
     }
+
+    let refused = format!("url = '{url}/?query={{issues{{key}}}}'\nstatus = 201");
+    folder.write("it.toml", scenario("messages = 1", &refused));
+    assert_ends(&folder.regatta(["run", "it.toml"]), 2, "write `{ key }`");
 }

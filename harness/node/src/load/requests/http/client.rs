@@ -211,7 +211,11 @@ impl Stop {
     /// The kind of the failure in reports.
     fn kind(self, request: &Planned) -> String {
         let kind = match self {
-            Self::Status(status) => format!("status {status}"),
+            // If the server refuses all requests, the load has no figures, and so no hindrances either.
+            Self::Status(status) => match &request.warning {
+                Some(warning) => format!("status {status}: {warning}"),
+                None => format!("status {status}"),
+            },
             Self::NoResponse(kind) => kind,
             Self::WrongBody => "wrong body".to_owned(),
         };

@@ -10,7 +10,7 @@ use regatta_scenario::document::Finding;
 use regatta_text::name_text;
 
 use super::place::Place;
-use super::wording::{first_words, last_words, with_causes, without_data, without_names};
+use super::wording::{first_words, last_words, thrown_in, with_causes, without_data, without_names};
 use crate::run::play::STANDSTILL;
 use crate::run::verdict::{DURING_PANIC, EXITED};
 
@@ -34,8 +34,14 @@ impl Signature {
     pub(super) fn keys(finding: &Finding) -> Vec<String> {
         let locators: [fn(&str) -> Place; 2] = [Place::in_source, Place::numbered];
         let mut keys = locators.map(|locate| Self::with(finding, locate).0).to_vec();
-        if let Symptom::Panic { place: Some(place), .. } = Symptom::of(finding) {
-            keys.extend(locators.map(|locate| name_text(format!("panic in {}", locate(place).name))));
+        match Symptom::of(finding) {
+            Symptom::Panic { place: Some(place), .. } => {
+                keys.extend(locators.map(|locate| name_text(format!("panic in {}", locate(place).name))));
+            }
+            Symptom::Exit { status, output } => {
+                keys.push(name_text(format!("{}: {}", without_data(&status), last_words(&status, &output))));
+            }
+            _ => {}
         }
         keys
     }
@@ -54,7 +60,10 @@ impl Signature {
                 (format!("panic in {}", place.name), without_data(if is_fixed { error } else { &message }))
             }
             Symptom::Error(lines) => ("error".to_owned(), without_data(&lines.join(" "))),
-            Symptom::Exit { status, output } => (without_data(&status), last_words(&status, &output)),
+            Symptom::Exit { status, output } => {
+                let place = thrown_in(&output).map(|place| format!(", in {place}")).unwrap_or_default();
+                (without_data(&status), last_words(&status, &output) + &place)
+            }
             Symptom::Assertion { place } => (what.clone(), locate(place).name),
             // A silent command has only its status, and a line such as `[audit] gap` has no first words.
             Symptom::Violation(line)
@@ -172,4 +181,32 @@ pub(super) fn seconds_of(finding: &Finding) -> Option<f64> {
     let line = finding.values.as_ref()?.lines().next()?;
     let of_check = line.split_once(" s into the run").and_then(|(before, _)| before.rsplit(' ').next());
     of_check.or_else(|| line.split_once(" panicked at ")?.1.split(' ').next())?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use regatta_scenario::document::Outcome;
+
+    use super::*;
+    use crate::run::session::finding;
+
+    #[test]
+    fn an_exception_is_another_bug_in_another_place_and_a_key_without_the_place_matches_both() {
+        for trace in [
+            "  File \"/a.py\", line LINE, in load\n    assert NAME\n           ^^^\nAssertionError",
+            "  File \"/a.py\", line LINE, in NAME\n    rows[0]\nIndexError: list index out of range",
+            "TypeError: it is undefined\n    at NAME (/a.js:LINE:3)\n    at main (/a.js:1:1)",
+        ] {
+            let keys = |name, line| {
+                let trace = trace.replace("NAME", name).replace("LINE", line);
+                let values =
+                    format!("on `n`, 1 s into the run: `app` has ended with exit status: 1\n{trace}");
+                let ended = finding(Outcome::Fail, EXITED, "a service has ended with an error");
+                Signature::keys(&Finding { values: Some(values), ..ended })
+            };
+            assert_eq!(keys("lease", "7"), keys("lease", "19"));
+            assert_ne!(keys("lease", "7").first(), keys("stamp", "7").first());
+            assert_eq!(keys("lease", "7").last(), keys("stamp", "7").last());
+        }
+    }
 }

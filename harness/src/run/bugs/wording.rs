@@ -84,6 +84,24 @@ pub(super) fn last_words(status: &str, output: &[&str]) -> String {
     without_data(complaint.as_deref().or(last_line.copied()).unwrap_or_default())
 }
 
+/// Where the error in a program's output was thrown. Unrelated bugs share a message such as `AssertionError`.
+pub(super) fn thrown_in(output: &[&str]) -> Option<String> {
+    let reason = Tail::reason(output)?;
+    let error = output.iter().position(|line| !line.starts_with(' ') && line.ends_with(&reason))?;
+
+    // Node.js and the JVM print the innermost frame below the error.
+    if let Some(frame) = output.get(error + 1).and_then(|line| line.trim_start().strip_prefix("at ")) {
+        return frame.split_once('(').map(|(function, _)| without_data(function));
+    }
+
+    // Python prints it above, followed by its code if the source is in a file.
+    let frame = output[..error].iter().rposition(|line| line.starts_with("  File \""))?;
+    let (_, function) = output[frame].rsplit_once(", in ")?;
+    let code =
+        output[frame + 1..error].first().map(|code| format!(", `{}`", code.trim())).unwrap_or_default();
+    Some(function.chars().chain(code.chars()).take(CHARS_MAX).collect())
+}
+
 fn without_number(word: &str) -> String {
     let is_digit = |char: char| char.is_ascii_digit();
     let is_hex = word.len() > 1

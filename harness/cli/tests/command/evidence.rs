@@ -99,3 +99,28 @@ fn a_pass_names_what_its_checks_of_programs_cannot_show() {
     ];
     runs(&scenario("ok", keys).replace(put, &put.repeat(5)), 0, &parts);
 }
+
+#[test]
+fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
+    let file = r#"about = "x"
+        node = [{ name = "n" }, { name = "gone" }]
+        step = [{ kill = { node = "gone" } }, { await = "'up' in nodes[0].states" }]
+        expect = [
+            { id = "typo", never = "'typo' in nodes[0].states" },
+            { id = "port", never = "'port' in nodes[0].states" },
+            { id = "sound", never = "'status' in nodes[0].states || 'text' in nodes[0].states" },
+            { id = "audit", run = { on = "all", command = ["true"], contains = "" } },
+        ]
+        [[process]]
+        on = "n"
+        command = ["sleep", "999"]
+        states.typo = { command = ["sh", "-c", "no-such-program"] }
+        states.port = { http = { port = 81, path = "/" } }
+        states.status = { command = ["sh", "-c", "echo x >>status; false"] }
+        states.text = { command = ["sh", "-c", "echo x >>text"], contains = "broken" }
+        # A probe that runs for the second time has answered once.
+        states.up = { command = ["sh", "-c", "test $(wc -l <status) -gt 1 -a $(wc -l <text) -gt 1"] }"#;
+    let parts =
+        ["the probe of `typo`", "the probe of `port`", "did not run on `gone`", "`contains` is empty"];
+    assert_eq!(runs(file, 0, &parts)["warnings"].as_array().map(Vec::len), Some(parts.len()));
+}

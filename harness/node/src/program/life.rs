@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::child::{Child, Role};
 use super::history::PrintedHistory;
 use super::output::LastLines;
-use super::probe::{NoAnswer, ask, ask_until};
+use super::probe::{Miss, NoAnswer, ask, ask_until, attempt};
 use super::restart::{self, Restarting};
 use crate::behaviour::machine::{Group, Stdout};
 use crate::behaviour::{Inbox, Setup};
@@ -28,6 +28,8 @@ use crate::history::SERVICE_FAILED;
 
 /// The kind of the event that says how a program has ended its shutdown, if that looks like an error.
 pub const UNCLEAN_STOP: &str = "unclean stop of a program";
+/// The kind of the event with which the probe of a state first answers that the state does not hold.
+pub const STATE_DENIED: &str = "state denied";
 
 /// How long the probe of `ready` or of a state may take. A program that is cut off often never answers.
 const PROBE_WITHIN: Duration = Duration::from_secs(2);
@@ -331,9 +333,14 @@ impl Started {
     /// Follows the program's states and readiness. Returns only if a probe cannot be asked at all, with the reason.
     async fn observe(&self) -> String {
         let states = self.program.states.iter().map(async |(state, probe)| {
+            let mut was_denied = false;
             loop {
-                let answer = timeout(PROBE_WITHIN, ask(probe, None, &self.setup)).await;
-                if let Ok(Err(NoAnswer::Broken(why))) = answer {
+                let answer = timeout(PROBE_WITHIN, attempt(probe, None, &self.setup)).await;
+                if !was_denied && matches!(answer, Ok(Err(Miss { is_denial: true, .. }))) {
+                    was_denied = true;
+                    self.setup.record(STATE_DENIED, state);
+                }
+                if let Ok(Err(Miss { why: NoAnswer::Broken(why), .. })) = answer {
                     return Err::<(), _>(format!("the state `{state}` cannot be probed: {why}"));
                 }
                 self.setup.report_state(state, matches!(answer, Ok(Ok(_))));

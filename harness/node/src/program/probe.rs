@@ -24,6 +24,8 @@ use crate::http::Request;
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// So much of a command's output is its answer.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// A shell exits with these statuses if it cannot execute or find a command.
+const NOT_EXECUTED: [i32; 2] = [126, 127];
 
 /// What a probe that succeeds has said.
 #[derive(Default)]
@@ -56,17 +58,41 @@ impl NoAnswer {
     }
 }
 
+/// An attempt of a probe that has not succeeded.
+pub(super) struct Miss {
+    pub(super) why: NoAnswer,
+    /// Whether the probe has worked, and its answer is no.
+    pub(super) is_denial: bool,
+}
+
+impl Miss {
+    const fn denial(why: String) -> Self {
+        Self { why: NoAnswer::Failed(why), is_denial: true }
+    }
+}
+
+impl From<NoAnswer> for Miss {
+    fn from(why: NoAnswer) -> Self {
+        Self { why, is_denial: false }
+    }
+}
+
 /// Returns the answer. All that a command prints goes to the file `transcript`.
 ///
 /// # Errors
 /// Why the probe has failed.
 pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, NoAnswer> {
+    attempt(probe, transcript, setup).await.map_err(|miss| miss.why)
+}
+
+/// Like [`ask`], but tells a negative answer from a missing answer.
+pub(super) async fn attempt(probe: &Probe, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, Miss> {
+    // A probe with `contains` asks for a text, and gets none with a bad status.
+    let asks_for_status = probe.contains.is_none();
     let answer = match &probe.kind {
         ProbeKind::Port(port) => {
             let address = setup.host().port(*port);
-            TcpStream::connect(address)
-                .await
-                .map_err(|error| NoAnswer::Failed(format!("{address}: {error}")))?;
+            TcpStream::connect(address).await.map_err(|error| Miss::denial(format!("{address}: {error}")))?;
             Answer::default()
         }
         ProbeKind::Http { port, path } => {
@@ -75,11 +101,14 @@ pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup)
                 |why: &dyn std::fmt::Display| NoAnswer::Failed(format!("GET http://{address}{path}: {why}"));
             let response = Request::new("GET", path).send(address).await.map_err(|error| failed(&error))?;
             if !(200..300).contains(&response.status()) {
-                return Err(failed(&format!("status {}", response.status())));
+                let why = failed(&format!("status {}", response.status()));
+                return Err(Miss { why, is_denial: asks_for_status });
             }
             Answer { text: response.text().await.map_err(|error| failed(&error))?, ..Answer::default() }
         }
-        ProbeKind::Command(line) => output(line, transcript, setup).await?,
+        ProbeKind::Command(line) => output(line, transcript, setup)
+            .await
+            .map_err(|miss| Miss { is_denial: miss.is_denial && asks_for_status, ..miss })?,
     };
 
     let wanted =
@@ -90,7 +119,7 @@ pub(super) async fn ask(probe: &Probe, transcript: Option<&Path>, setup: &Setup)
     }
     let last = LastLines::default();
     answer.text.lines().for_each(|line| last.push(line));
-    Err(NoAnswer::Failed(last.below(format!("the answer lacks {wanted:?}"))))
+    Err(Miss::denial(last.below(format!("the answer lacks {wanted:?}"))))
 }
 
 /// Asks until the probe succeeds, each time for at most `patience`, and returns the answer.
@@ -148,7 +177,7 @@ pub(crate) async fn run_command(
     Ok(Answer { text: answer.text.trim().to_owned(), ..answer })
 }
 
-async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, NoAnswer> {
+async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) -> Result<Answer, Miss> {
     let transcript = transcript.map(Transcript::begin).transpose().map_err(without_file)?;
     let printed = Arc::new(Printed { transcript, ..Printed::default() });
     let lines = |take: fn(&Printed, &str)| {
@@ -164,11 +193,13 @@ async fn output(line: &CommandLine, transcript: Option<&Path>, setup: &Setup) ->
     let Printed { answer, last, errors, .. } = &*printed;
     let answer = std::mem::take(&mut *answer.lock());
     if !status.success() {
-        Err(NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}"))))
+        let why = NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}")));
+        Err(Miss { why, is_denial: status.code().is_some_and(|code| !NOT_EXECUTED.contains(&code)) })
     } else if answer.len() > ANSWER_BYTES_MAX {
         Err(NoAnswer::Broken(format!(
             "`{name}` has printed more than {ANSWER_BYTES_MAX} bytes; let it print less"
-        )))
+        ))
+        .into())
     } else {
         Ok(Answer { text: answer, errors: errors.below(String::new()) })
     }

@@ -46,4 +46,6 @@ pub(crate) use view::ProcessView;
 pub use view::{LongCall, NodeView};
 pub use view_parts::{ViewParts, conditions};
 
-pub use crate::program::{CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, UNCLEAN_STOP};
+pub use crate::program::{
+    CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, STATE_DENIED, UNCLEAN_STOP,
+};

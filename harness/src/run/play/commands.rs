@@ -86,6 +86,7 @@ impl ScenarioRunner {
             })?;
         }
 
+        command::warn_of_nodes_down(&self.session, index, &run.on);
         let of = CommandOf::Expectation(index);
         for node in self.session.targets(&run.on).map_err(not_run)? {
             let request = NodeCommand::RunExpected { expectation: index, within };

@@ -3,10 +3,10 @@
 use regatta_node::world::NoAnswer;
 use regatta_scenario::document::evidence::Examined;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{Expectation, RequestCount, RunCommand};
+use regatta_scenario::model::{Expectation, RequestCount, RunCommand, Target};
 use regatta_text::name_text;
 
-use super::grounds::Checked;
+use super::grounds::{Checked, listed};
 use crate::run::session::{Session, finding};
 
 /// Reads the result that the run has kept after its calm phase.
@@ -35,6 +35,19 @@ pub(crate) fn warn_of_errors(session: &Session, index: usize, errors: &str) {
         session.warn(format!(
             "the command of `{id}` has succeeded, but its standard error ends with: {}",
             name_text(last)
+        ));
+    }
+}
+
+/// Names the nodes that the expectation with this index leaves out, because `"all"` stands only for the running nodes.
+pub(crate) fn warn_of_nodes_down(session: &Session, index: usize, on: &Target) {
+    let names = session.scenario.nodes.iter().map(|node| &node.name);
+    if matches!(on, Target::All)
+        && let Some(down) = listed(names.filter(|name| !session.cluster.is_running(name)))
+    {
+        let id = name_text(&session.scenario.expectations[index].id);
+        session.warn(format!(
+            "the command of `{id}` did not run on {down}, because `all` means the running nodes"
         ));
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use regatta_node::history::{Event, EventKind, NO_PANIC, STATE_ENTERED};
+use regatta_node::world::STATE_DENIED;
 use regatta_os::system::Escape;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, Rule};
+use regatta_scenario::model::{Expectation, Piece, Rule};
 use regatta_scenario::{Scenario, swarm};
 
 use super::RunReport;
@@ -26,6 +27,7 @@ pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verd
         .or_else(|| other().map(str::to_owned))
         .or_else(|| without_state(session, &expectation.rule))
         .or_else(|| hidden_programs(&session.scenario, expectation))
+        .or_else(|| empty_text(&expectation.rule).map(str::to_owned))
 }
 
 impl RunReport {
@@ -56,6 +58,18 @@ fn hidden_programs(scenario: &Scenario, expectation: &Expectation) -> Option<Str
     ))
 }
 
+/// A command whose output need only have the empty text.
+fn empty_text(rule: &Rule) -> Option<&'static str> {
+    let Rule::Command { run, .. } = rule else { return None };
+    let is_empty = |piece: &Piece| match piece {
+        Piece::Text(text) => text.is_empty(),
+        Piece::Variable(name) => std::env::var_os(name).is_some_and(|value| value.is_empty()),
+        _ => false,
+    };
+    let advice = "`contains` is empty, so any output matches; to require no output, use `test -z`";
+    run.probe.contains.as_ref()?.0.iter().all(is_empty).then_some(advice)
+}
+
 /// A rule about a stretch of time that has none.
 fn without_time(session: &Session, expectation: &Expectation) -> Option<&'static str> {
     let Scenario { steps, loads, calm, .. } = &*session.scenario;
@@ -80,14 +94,7 @@ fn without_subject(session: &Session, condition: &Condition) -> Option<&'static 
 /// A condition on a state that no node has entered.
 fn without_state(session: &Session, rule: &Rule) -> Option<String> {
     let condition = rule.condition().filter(|it| it.words().any(|word| word == "states"))?;
-    let is_state =
-        |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == STATE_ENTERED);
-    let entered =
-        session.shared.recorder.select(&is_state).into_iter().filter_map(|event| match event.kind {
-            EventKind::Recorded { value, .. } => value.as_str().map(str::to_owned),
-            _ => None,
-        });
-    let entered: BTreeSet<String> = entered.collect();
+    let entered = recorded_states(session, STATE_ENTERED);
     let seen = listed(entered.iter()).map_or_else(
         || "no node has reported a state".to_owned(),
         |all| format!("the states seen are {all}"),
@@ -103,14 +110,34 @@ fn without_state(session: &Session, rule: &Rule) -> Option<String> {
         condition.states().count() > 1 || condition.source().contains("||")
     };
     let is_outright = !combines && condition.words().all(|word| word != "size");
-    let is_missing = |state: &&str| !(entered.contains(*state) || is_outright && exists(session, state));
+    let is_missing = |state: &&str| !(entered.contains(*state) || is_outright && is_denied(session, state));
     let missing: BTreeSet<String> = condition.states().filter(is_missing).map(str::to_owned).collect();
+    if is_outright && let Some(silent) = listed(missing.iter().filter(|state| has_probe(session, state))) {
+        return Some(format!("the probe of {silent} got no answer; check its port, path or command"));
+    }
     Some(format!("no node has entered {}; {seen}", listed(missing.iter())?))
 }
 
-/// Whether a program declares this state, or a service has reported it as false.
-fn exists(session: &Session, state: &str) -> bool {
+/// Whether a probe or a service has said that this state does not hold.
+fn is_denied(session: &Session, state: &str) -> bool {
+    if has_probe(session, state) {
+        return recorded_states(session, STATE_DENIED).contains(state);
+    }
+    session.shared.denied_states.lock().contains(state)
+}
+
+fn has_probe(session: &Session, state: &str) -> bool {
     let programs = session.scenario.processes.iter().filter_map(|it| it.program.as_ref());
     programs.flat_map(|it| &it.states).any(|(name, _)| name == state)
-        || session.shared.denied_states.lock().contains(state)
+}
+
+/// The states that the events of one kind name.
+fn recorded_states(session: &Session, wanted: &str) -> BTreeSet<String> {
+    let is_wanted = |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == wanted);
+    let states =
+        session.shared.recorder.select(&is_wanted).into_iter().filter_map(|event| match event.kind {
+            EventKind::Recorded { value, .. } => value.as_str().map(str::to_owned),
+            _ => None,
+        });
+    states.collect()
 }

@@ -27,6 +27,8 @@ use crate::run::RunOptions;
 
 /// How long it explores without `--for` and `--seeds`.
 const TIME_DEFAULT: Duration = Duration::from_secs(60);
+/// How much longer it may then take to test each source under faults, so that a slow machine gets the same verdict.
+const OVERTIME_DEFAULT: Duration = Duration::from_secs(9 * 60);
 /// New seeds begin at one of this many multiples of this number, so two explorations hardly ever share one.
 const SEED_BLOCK: u64 = 1_000_000;
 /// The most runs at the same time.
@@ -270,6 +272,7 @@ impl Explore {
         Plan {
             seeds: self.seeds.clone().unwrap_or_else(new_seeds),
             time: self.time.or(self.seeds.is_none().then_some(TIME_DEFAULT)),
+            overtime: if self.time.is_some() { Duration::ZERO } else { OVERTIME_DEFAULT },
             jobs: self.jobs.map_or(cores, NonZeroUsize::get).min(JOBS_MAX),
             ends_at_finding: self.fail_fast,
         }

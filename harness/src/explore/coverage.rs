@@ -13,7 +13,7 @@ use regatta_text::plural;
 use super::failed_faults::FailedFaults;
 use super::remarks::Remarks;
 use super::source::Source;
-use crate::run::{RunReport, Skip, Undone, finding_about};
+use crate::run::{RunReport, Skip, Undone, body_checks, finding_about};
 
 /// The most expectations of one source that are counted. Only a generator that invents ids can have more.
 const CHECKS_MAX: usize = 10_000;
@@ -24,8 +24,9 @@ const IDLE_RUNS_MIN: u64 = 6;
 #[derive(Default)]
 pub(super) struct Coverage {
     is_of_generator: bool,
+    runs: u64,
     runs_with_faults: u64,
-    /// By the id of the expectation.
+    /// By the id of the expectation, or the name of the check of a body.
     checks: BTreeMap<String, Counts>,
     /// Whether or not those have reached anything.
     runs_with_added_faults: u64,
@@ -51,41 +52,48 @@ struct Counts {
     is_needless: bool,
 }
 
+impl Counts {
+    fn add(&mut self, skip: Option<Skip>, has_faults: bool) {
+        self.met_faults |= has_faults;
+        if let Some(skip) = skip {
+            *self.skipped.entry(skip).or_default() += 1;
+        } else {
+            self.judged += 1;
+            self.judged_with_faults += u64::from(has_faults);
+        }
+    }
+}
+
 impl Coverage {
     pub(super) fn of(source: &Source) -> Self {
         Self { is_of_generator: source.is_generator(), ..Self::default() }
     }
 
     pub(super) fn add(&mut self, report: &RunReport, seed: u64, has_added_faults: bool) {
+        self.runs += 1;
         self.runs_with_added_faults += u64::from(has_added_faults);
         let has_struck = !report.effective_faults().is_empty() || !report.fault_points.is_empty();
         let has_faults = has_struck && (has_added_faults || self.is_of_generator);
         self.runs_with_faults += u64::from(has_faults);
 
         for expectation in &report.scenario.expectations {
-            if self.checks.len() == CHECKS_MAX && !self.checks.contains_key(&expectation.id) {
-                continue;
-            }
-            let counts = self.checks.entry(expectation.id.clone()).or_default();
+            let Some(counts) = self.counts_of(&expectation.id) else { continue };
             counts.met_added_faults |= has_added_faults;
             if is_needless(report, &expectation.id) {
                 counts.is_needless = true;
                 continue;
             }
-            counts.met_faults |= has_faults;
 
             // A check whose failure is blamed on a known bug says nothing about other bugs.
             let failure = finding_about(report, &expectation.id).zip(report.known.as_ref());
             let is_excused =
                 failure.is_some_and(|(failure, known)| known.consequences.contains(&failure.what));
-            match report.skipped(expectation).map(|(skip, _)| skip).or(is_excused.then_some(Skip::NoVerdict))
-            {
-                Some(skip) => *counts.skipped.entry(skip).or_default() += 1,
-                None => {
-                    counts.judged += 1;
-                    counts.judged_with_faults += u64::from(has_faults);
-                }
-            }
+            let skip = report.skipped(expectation).map(|(skip, _)| skip);
+            counts.add(skip.or(is_excused.then_some(Skip::NoVerdict)), has_faults);
+        }
+        for name in body_checks(&report.scenario) {
+            let Some(counts) = self.counts_of(&name) else { continue };
+            counts.add((!report.judged_bodies.contains(&name)).then_some(Skip::NoSubject), has_faults);
         }
 
         for key in report.undone_commands() {
@@ -105,6 +113,20 @@ impl Coverage {
         }
     }
 
+    /// Whether a run with added faults has finished, or any run of a generator.
+    pub(super) const fn has_tried_faults(&self) -> bool {
+        self.runs_with_added_faults > 0 || self.is_of_generator && self.runs > 0
+    }
+
+    /// Whether each check was judged under faults, or so many runs have failed at it that chance is no likely cause.
+    pub(super) fn is_enough(&self, source: &Source) -> bool {
+        if self.is_of_generator || self.runs_with_added_faults >= IDLE_RUNS_MIN {
+            return self.has_tried_faults();
+        }
+        let is_judged = |id: &String| self.checks.get(id).is_some_and(|it| it.judged_with_faults > 0);
+        self.runs_with_faults > 0 && source.checks_under_faults().iter().all(is_judged)
+    }
+
     /// Writes what was not judged into the document.
     pub(super) fn report(&self, source: &Source, shown: &mut explore::Source) {
         self.report_counts(source, shown);
@@ -115,6 +137,9 @@ impl Coverage {
             for id in file.expectations.iter().map(|it| it.id.clone()) {
                 if !rehearsal.judges(&id) {
                     shown.only_as_written.push(id);
+                } else if source.lacks_faults_for(&id) {
+                    let why = "no seed adds a fault of its `despite`; that needs `command_faults`, or `disk_faults` in `sim`";
+                    omissions.push((id, why.to_owned()));
                 } else if self.runs_with_added_faults > 0
                     && !self.checks.get(&id).is_some_and(|it| it.met_added_faults)
                 {
@@ -164,6 +189,11 @@ impl Coverage {
         }
     }
 
+    fn counts_of(&mut self, id: &str) -> Option<&mut Counts> {
+        let has_room = self.checks.len() < CHECKS_MAX || self.checks.contains_key(id);
+        has_room.then(|| self.checks.entry(id.to_owned()).or_default())
+    }
+
     fn applicable_checks(&self) -> impl Iterator<Item = (&String, &Counts)> {
         self.checks.iter().filter(|(_, counts)| !counts.is_needless || counts.judged > 0)
     }
@@ -172,7 +202,7 @@ impl Coverage {
     fn report_counts(&self, source: &Source, shown: &mut explore::Source) {
         shown.runs_with_faults = self.runs_with_faults;
         for id in source.checks_under_faults() {
-            shown.checks.entry(id.to_owned()).or_default().is_required =
+            shown.checks.entry(id).or_default().is_required =
                 self.runs_with_faults > 0 || self.runs_with_added_faults >= IDLE_RUNS_MIN;
         }
         for (id, counts) in self.applicable_checks() {

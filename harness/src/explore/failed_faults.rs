@@ -39,7 +39,8 @@ impl FailedFaults {
         let untested = self.failures.iter().filter(|(name, _)| !self.succeeded.contains(*name));
         untested.map(|(name, (seed, why))| {
             format!(
-                "the command of the fault `{}` has never succeeded; with seed {seed}: {why}",
+                "the command of the fault `{}` has never succeeded; with seed {seed}: {why}; \
+                 mend the command, or explore more seeds",
                 name_text(name)
             )
         })

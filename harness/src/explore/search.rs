@@ -1,7 +1,8 @@
 //! Runs seeds on all cores, until the time or the seeds are used up.
 //!
 //! Sources share the time equally, so that a slow one does not keep the others from their seeds. Only a file that checks little
-//! gets less. Nothing of a run is kept but what the [`Tally`] takes.
+//! gets less, and sources that have not been tested under faults come first.
+//! Nothing of a run is kept but what the [`Tally`] takes.
 //!
 //! If a generator writes a scenario with mistakes, the search ends at once.
 
@@ -43,6 +44,8 @@ pub(crate) struct Plan {
     pub(crate) seeds: Range<u64>,
     /// The time after which no run starts.
     pub(crate) time: Option<Duration>,
+    /// How much longer runs start while a source has not been tested under faults.
+    pub(crate) overtime: Duration,
     /// How many runs go on at the same time.
     pub(crate) jobs: usize,
     /// Whether the first finding ends the search.
@@ -65,6 +68,8 @@ struct Share {
     seeds: Range<u64>,
     /// The time of its runs. One that goes on counts as [`UNDER_WAY`].
     spent: Duration,
+    /// Whether it has had the runs that a verdict needs.
+    has_enough: bool,
 }
 
 /// Runs the seeds of a plan with at least one source, and calls `show` with the progress. `options.stop` interrupts it.
@@ -80,7 +85,10 @@ pub(crate) fn search(
     let mut tally = Tally::new(plan.seeds.start, &sources);
     let (stop, stopped) = watch::channel(false);
     let work = Arc::new(Work {
-        shares: Mutex::new(vec![Share { seeds: plan.seeds.clone(), spent: Duration::ZERO }; sources.len()]),
+        shares: Mutex::new(vec![
+            Share { seeds: plan.seeds.clone(), spent: Duration::ZERO, has_enough: false };
+            sources.len()
+        ]),
         sources,
         options: RunOptions { stop: Some(stopped), standstill_max: Some(STANDSTILL_MAX), ..options.clone() },
         is_over: AtomicBool::new(false),
@@ -100,13 +108,20 @@ pub(crate) fn search(
         let trial = trials.recv_timeout(TICK);
         tally.document.duration_ms = started.elapsed().as_millis() as u64;
         match trial {
-            Ok(trial) => tally.add(trial),
+            Ok(trial) => {
+                let source = trial.source;
+                tally.add(trial);
+                work.shares.lock()[source].has_enough =
+                    tally.coverage[source].is_enough(&work.sources[source]);
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,
         }
         show(&tally.document);
 
-        if options.is_stopped() || plan.is_over(&tally, started.elapsed()) {
+        let has_enough = work.shares.lock().iter().all(|share| share.has_enough);
+        let is_late = plan.is_late(started.elapsed(), has_enough);
+        if options.is_stopped() || is_late || plan.ends_early(&tally) {
             work.is_over.store(true, Relaxed);
             let waited = over_since.get_or_insert_with(Instant::now).elapsed();
             let may_go_on = if options.is_stopped() { Duration::ZERO } else { GRACE };
@@ -121,13 +136,20 @@ pub(crate) fn search(
     }
 
     tally.close(&work.sources);
+    if plan.time.is_some() && !options.is_stopped() && !plan.ends_early(&tally) {
+        tally.name_unfinished(&work.sources, &plan.seeds);
+    }
     Ok(tally)
 }
 
 impl Plan {
-    fn is_over(&self, tally: &Tally, elapsed: Duration) -> bool {
-        self.time.is_some_and(|time| elapsed >= time)
-            || self.ends_at_finding && !tally.document.findings.is_empty()
+    fn is_late(&self, elapsed: Duration, has_enough: bool) -> bool {
+        let overtime = if has_enough { Duration::ZERO } else { self.overtime };
+        self.time.is_some_and(|time| elapsed >= time + overtime)
+    }
+
+    const fn ends_early(&self, tally: &Tally) -> bool {
+        self.ends_at_finding && !tally.document.findings.is_empty()
             || !tally.document.wrong.is_empty()
             || tally.standstills >= STANDSTILLS_MAX
     }
@@ -150,14 +172,14 @@ impl Work {
         }
     }
 
-    /// The source that has had the least time, and its next seed.
+    /// The source whose turn it is, and its next seed.
     fn next(&self) -> Option<(usize, u64)> {
         if self.is_over.load(Relaxed) {
             return None;
         }
         let mut shares = self.shares.lock();
         let open = shares.iter_mut().enumerate().filter(|(_, share)| !share.seeds.is_empty());
-        let (source, share) = open.min_by_key(|(_, share)| share.spent)?;
+        let (source, share) = open.min_by_key(|(_, share)| (share.has_enough, share.spent))?;
         share.spent += UNDER_WAY;
         Some((source, share.seeds.next()?))
     }

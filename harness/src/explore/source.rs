@@ -20,12 +20,15 @@ use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
 
 use super::rehearsal::Rehearsal;
-use crate::run::{RunOptions, RunReport, panic_text};
+use crate::run::{RunOptions, RunReport, body_checks, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
 const AS_WRITTEN_EVERY: u64 = 8;
 /// A program has no fault points, and its set-up runs only once, so that must not meet a partition.
 const NOT_FOR_PROGRAMS: [FaultFamily; 2] = [FaultFamily::FaultPoints, FaultFamily::StartCut];
+/// `all` includes these faults only if the file allows or defines them.
+const OPTIONAL: [FaultFamily; 4] =
+    [FaultFamily::PowerCut, FaultFamily::DiskFull, FaultFamily::SyncError, FaultFamily::Command];
 
 /// Where runs come from.
 pub(crate) struct Source {
@@ -43,6 +46,8 @@ enum Kind {
     File {
         scenario: Arc<Scenario>,
         families: Vec<FaultFamily>,
+        /// Whether `--faults` has left none out.
+        wants_all: bool,
         /// Made by the first seed that needs it, because that takes a run.
         rehearsal: Box<OnceLock<Rehearsal>>,
     },
@@ -64,6 +69,7 @@ impl Source {
         // Where such a run would be unsupported, only a flag asks for it, and gets that verdict.
         let has_disks = system::HAS_SOCKETS && scenario.searched_in() == World::Sim;
         let is_asked_for = |family: &FaultFamily| families.contains(family);
+        let wants_all = is_asked_for(&FaultFamily::All);
         let has_commands = FaultFamily::Command.is_among(families) && !scenario.command_faults.is_empty();
         let mut families = FaultFamily::expand(families, if has_disks { &scenario.disk_faults } else { &[] });
         if scenario.programs().next().is_some() {
@@ -76,8 +82,8 @@ impl Source {
         let snapshots = Mutex::new(snapshots_of(&scenario));
         Self {
             name,
-            checks_little: !has_own_check(&scenario),
-            kind: Kind::File { scenario: Arc::new(scenario), families, rehearsal: Box::default() },
+            checks_little: !has_own_check(&scenario) && body_checks(&scenario).is_empty(),
+            kind: Kind::File { scenario: Arc::new(scenario), families, wants_all, rehearsal: Box::default() },
             snapshots,
         }
     }
@@ -98,7 +104,7 @@ impl Source {
                     .map_err(|panic| format!("the generator panicked: {}", panic_text(&*panic)))?;
                 read(Path::new(&format!("{}.toml", self.name)), &text, seed, options)?
             }
-            Kind::File { scenario, families, rehearsal } => {
+            Kind::File { scenario, families, rehearsal, .. } => {
                 let Rehearsal { swarm, .. } = rehearsal.get_or_init(|| {
                     let (rehearsal, failed) = Rehearsal::of(scenario, families, options);
                     failed.into_iter().for_each(failed_rehearsal);
@@ -151,11 +157,22 @@ impl Source {
         Some((scenario, rehearsal.get()?))
     }
 
-    /// The ids of the file's own expectations that must hold under some of the faults that its seeds add.
-    pub(super) fn checks_under_faults(&self) -> Vec<&str> {
-        let Kind::File { scenario, families, rehearsal } = &self.kind else { return Vec::new() };
-        let own = scenario.expectations.iter().map(|it| it.id.as_str());
-        own.filter(|id| rehearsal.get().is_some_and(|it| it.swarm.must_hold(id, families))).collect()
+    /// The names of the file's own checks that must hold under some of the faults that the search asks for.
+    pub(super) fn checks_under_faults(&self) -> Vec<String> {
+        let Kind::File { scenario, families, rehearsal, .. } = &self.kind else { return Vec::new() };
+        let Some(Rehearsal { swarm, .. }) = rehearsal.get() else { return Vec::new() };
+        let own = scenario.expectations.iter().map(|it| it.id.clone());
+        own.filter(|id| swarm.must_hold(id, families) || self.lacks_faults_for(id))
+            .chain(body_checks(scenario))
+            .collect()
+    }
+
+    /// Whether an expectation must hold only under faults that the file does not allow, in a search with all faults.
+    pub(super) fn lacks_faults_for(&self, id: &str) -> bool {
+        let Kind::File { families, rehearsal, wants_all: true, .. } = &self.kind else { return false };
+        rehearsal
+            .get()
+            .is_some_and(|it| it.swarm.must_hold(id, &OPTIONAL) && !it.swarm.must_hold(id, families))
     }
 
     pub(super) const fn is_generator(&self) -> bool {
@@ -164,7 +181,7 @@ impl Source {
 
     /// Says that the service has real files, if its seeds add no power cuts.
     pub(super) fn untested_files(&self) -> Option<String> {
-        let Kind::File { scenario, families, rehearsal } = &self.kind else { return None };
+        let Kind::File { scenario, families, rehearsal, .. } = &self.kind else { return None };
         let is_cut = |fault: &Fault| matches!(fault.kind, FaultKind::Nodes(NodeFault::PowerCut, _));
         if !rehearsal.get()?.has_real_files
             || families.contains(&FaultFamily::PowerCut)

@@ -1,6 +1,7 @@
 //! Counts runs and situations, and groups equal findings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ pub(crate) struct Tally {
     /// The index of each finding.
     groups: BTreeMap<Group, usize>,
     /// One for each source.
-    coverage: Vec<Coverage>,
+    pub(super) coverage: Vec<Coverage>,
     /// The situations in Regatta's own code, which say nothing about the user's tests.
     left_out: BTreeSet<&'static str>,
 }
@@ -113,6 +114,17 @@ impl Tally {
     pub(super) fn close(&mut self, sources: &[Source]) {
         for ((shown, source), coverage) in self.document.sources.iter_mut().zip(sources).zip(&self.coverage) {
             coverage.report(source, shown);
+        }
+    }
+
+    /// Makes the search invalid for each source whose seeds have faults, and that has finished none of those runs.
+    pub(super) fn name_unfinished(&mut self, sources: &[Source], seeds: &Range<u64>) {
+        for ((shown, source), coverage) in self.document.sources.iter_mut().zip(sources).zip(&self.coverage) {
+            let has_faults = |seed| source.is_generator() || source.adds_faults(seed);
+            if !coverage.has_tried_faults() && seeds.clone().any(has_faults) {
+                let why = "the time was over before a run with faults had finished; raise `--for`";
+                shown.untested_faults.push(why.to_owned());
+            }
         }
     }
 

@@ -47,7 +47,7 @@ impl Bench {
     }
 
     fn explore(&self, source: Source, seeds: std::ops::Range<u64>) -> Exploration {
-        let plan = Plan { seeds, time: None, jobs: 2, ends_at_finding: false };
+        let plan = Plan { seeds, time: None, overtime: Duration::ZERO, jobs: 2, ends_at_finding: false };
         let tally = search(vec![source], &plan, &self.options, &mut |_| {}).expect("threads");
         let keeping = Keeping { root: self.root.path().to_owned(), shrinks: true, jobs: 2 };
         keep(tally, &keeping, &self.options, &mut |_| {})
@@ -56,7 +56,7 @@ impl Bench {
     /// Explores a file cheaply: with crashes only, and no files of findings.
     fn search(&self, rest: &str, seeds: std::ops::Range<u64>) -> Exploration {
         let source = self.file(rest, &[FaultFamily::Crash]);
-        let plan = Plan { seeds, time: None, jobs: 1, ends_at_finding: false };
+        let plan = Plan { seeds, time: None, overtime: Duration::ZERO, jobs: 1, ends_at_finding: false };
         search(vec![source], &plan, &self.options, &mut |_| {}).expect("threads").document
     }
 
@@ -127,7 +127,13 @@ fn a_run_that_outlasts_the_search_still_repeats() {
     let mut has_started = Some(has_started);
     let mut wait_for_start =
         |_: &Exploration| has_started.take().into_iter().for_each(|it| it.recv().expect("a run"));
-    let plan = Plan { seeds: 1..2, time: Some(Duration::ZERO), jobs: 1, ends_at_finding: false };
+    let plan = Plan {
+        seeds: 1..2,
+        time: Some(Duration::ZERO),
+        overtime: Duration::ZERO,
+        jobs: 1,
+        ends_at_finding: false,
+    };
     let options = RunOptions { behaviours, ..RunOptions::default() };
     let exploration = search(vec![source], &plan, &options, &mut wait_for_start).expect("threads").document;
     assert_eq!((exploration.runs.total, exploration.findings.len()), (1, 0), "{exploration:#?}");

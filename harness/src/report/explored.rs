@@ -162,8 +162,7 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
             untested_checks(out, source);
         }
         for why in &source.untested_faults {
-            let remedy = "mend the command, or explore more seeds";
-            entry(out, "invalid", yellow, &format!("{}: {why}; {remedy}", source.name));
+            entry(out, "invalid", yellow, &format!("{}: {why}", source.name));
         }
         for (step, counts) in &source.tolerated_steps {
             let remedy = "if it is a check, make its command an `[[expect]]`";
@@ -328,7 +327,7 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
             ("no run was judged".to_owned(), Style::new().yellow())
         }
         0 if exploration.sources.iter().any(|source| !source.untested_faults.is_empty()) => {
-            ("an invalid search: a fault's command never succeeded".to_owned(), Style::new().yellow())
+            ("an invalid search: some faults were never tested".to_owned(), Style::new().yellow())
         }
         0 if untested > 0 => (
             format!("an invalid search: {} not judged under faults", plural(untested, "check")),

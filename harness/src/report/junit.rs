@@ -87,8 +87,8 @@ fn problem(source: &Source, exploration: &Exploration) -> Option<Problem> {
     let runs = source.runs;
     if runs.failed == 0 {
         return match runs.total {
-            0 => Some(skipped("not run")),
-            total if total == runs.unjudged => {
+            0 if source.untested_faults.is_empty() => Some(skipped("not run")),
+            total @ 1.. if total == runs.unjudged => {
                 Some(Problem { element: "error", ..skipped("no run was judged") })
             }
             _ => {

@@ -35,7 +35,8 @@ pub use single::run;
 pub(crate) use verdict::EXITED;
 pub use verdict::RunReport;
 pub(crate) use verdict::{
-    Artifacts, COMMAND, HALF_RECOVERED, RESTARTED, Skip, USUAL_UNDER_FAULTS, Undone, finding_about,
+    Artifacts, COMMAND, HALF_RECOVERED, RESTARTED, Skip, USUAL_UNDER_FAULTS, Undone, body_checks,
+    finding_about,
 };
 
 pub use regatta_node::instrument::{Situation, declared_situations};

@@ -132,7 +132,7 @@ pub struct Source {
     /// Its `run` steps that have not always succeeded, by id or number. Under added faults, that is no finding.
     #[serde(default)]
     pub tolerated_steps: BTreeMap<String, ToleratedStep>,
-    /// A sentence for each fault whose command has failed, and has succeeded in no run. Each makes the search invalid.
+    /// Why faults were not tested: a command never succeeded, or the time was too short. Each sentence makes the search invalid.
     #[serde(default)]
     pub untested_faults: Vec<String>,
 }

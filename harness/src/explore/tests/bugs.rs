@@ -219,3 +219,63 @@ fn a_known_error_hides_no_wrong_answer() {
     assert_finds(&exploration, "violates `reader`");
     assert_eq!((exploration.runs.known, exploration.sources[0].checks["right"].total), (1, 2));
 }
+
+/// A suite whose `web` answers `/` with `right`, and whose audit `books` fails.
+fn web_bench() -> Bench {
+    let mut bench = bench();
+    bench.options.behaviours.add_service("web", async |setup: Setup| {
+        let listener = tokio::net::TcpListener::bind(setup.host().port(80)).await?;
+        axum::serve(listener, axum::Router::new().route("/", axum::routing::get(async || "right"))).await
+    });
+    bench.options.behaviours.add_audit("books", async |_| Err("they do not balance".into()));
+    bench
+}
+
+/// A load on `web`, whose request `b` expects `text` from `path`.
+fn web_file(path: &str, text: &str) -> String {
+    format!(
+        r#"step = [{{ sleep = '10ms' }}, {{ load = 'it' }}]
+        [[process]]
+        on = 'n1'
+        behaviour = 'web'
+        [[load]]
+        id = 'it'
+        from = 'n2'
+        model = 'closed'
+        messages = 10
+        http = {{ to = 'n1', port = 80, sequence = [
+            {{ request = {{ name = 'a', path = '/' }} }},
+            {{ request = {{ name = 'b', path = '{path}', check = "text == '{text}'" }} }},
+        ] }}
+        "#
+    )
+}
+
+#[test]
+fn a_wrong_body_neither_hides_an_audit_nor_hides_behind_a_known_error() {
+    let bench = web_bench();
+    let explore = |file: String| bench.explore(generator(move |_| file.clone()), 0..1);
+    let file = web_file("/", "wrong");
+
+    let error = "[[process]]\non = 'n1'\nbehaviour = 'service'\nargs = { last = 'no header' }";
+    let behind = explore(format!("known.'error: no header in #' = 'upstream'\n{file}{error}"));
+    assert_finds(&behind, "a body is wrong");
+
+    let known = behind.findings[0].set_aside_with.as_ref().expect("a line");
+    let audited = explore(format!("{known}\nexpect = [{{ id = 'sum', history = 'books' }}]\n{file}"));
+    assert_finds(&audited, "violates `books`");
+}
+
+#[test]
+fn a_check_of_a_body_that_never_comes_makes_a_run_and_a_search_invalid() {
+    let bench = web_bench();
+    for (path, code, invalid_runs) in [("/typo", exit::INVALID, 1), ("/", exit::PASS, 0)] {
+        let exploration = bench.explore(bench.file(&web_file(path, "right"), &[FaultFamily::Clock]), 7..9);
+        assert_eq!(
+            (exploration.exit_code(), exploration.runs.unjudged),
+            (code, invalid_runs),
+            "{exploration:#?}"
+        );
+        assert_prints(&exploration, &["body of `b`"]);
+    }
+}

@@ -101,3 +101,45 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
     assert!(!printed(&tally.document).contains("by chance"));
     assert!(!printed(&tally.document).contains(usual));
 }
+
+#[test]
+fn a_search_whose_time_ends_before_a_run_with_faults_is_invalid_unless_it_has_overtime() {
+    let explore = |overtime| {
+        // No run ends before the search has looked at its time once, and has reported its progress again.
+        let (progress, has_progress) = std::sync::mpsc::sync_channel(0);
+        let has_progress = parking_lot::Mutex::new(has_progress);
+        let mut behaviours = Behaviours::default();
+        behaviours.add_rules("slow", move |_| {
+            has_progress.lock().iter().take(2).for_each(drop);
+            Vec::new()
+        });
+        let bench = Bench::new(behaviours);
+        let file = "step = [{ sleep = '1s' }]\nexpect = [{ id = 'it', history = 'slow' }]";
+        let sources = [file, "step = [{ sleep = '1s' }]"].map(|it| bench.file(it, &[FaultFamily::Crash]));
+        let plan =
+            Plan { seeds: 0..1_000, time: Some(Duration::ZERO), overtime, jobs: 1, ends_at_finding: false };
+        let mut show = |_: &Exploration| {
+            let _no_checker_waits = progress.try_send(());
+        };
+        search(sources.into(), &plan, &bench.options, &mut show).expect("threads").document
+    };
+
+    let short = explore(Duration::ZERO);
+    assert_eq!(short.exit_code(), exit::INVALID);
+    assert_prints(&short, &["raise `--for`"]);
+    assert_eq!(crate::report::junit::junit(&short).matches("<error ").count(), 2);
+
+    let longer = explore(Duration::from_secs(600));
+    assert_eq!(longer.exit_code(), exit::PASS);
+    assert!(longer.sources.iter().all(|it| it.runs_with_faults > 0 && it.runs.total < 1_000), "{longer:#?}");
+}
+
+#[test]
+fn a_check_under_faults_that_the_file_does_not_allow_makes_the_search_invalid() {
+    let bench = Bench::new(Behaviours::default());
+    let file = "step = [{ sleep = '1s' }]
+        expect = [{ id = 'it', always = 'nodes.size() > 1', despite = 'power-cut' }]";
+    let all = bench.explore(bench.file(file, ALL), 1..3);
+    assert_prints(&all, &["invalid  it in ", "`disk_faults`"]);
+    assert_eq!([all.exit_code(), bench.search(file, 7..8).exit_code()], [exit::INVALID, exit::PASS]);
+}

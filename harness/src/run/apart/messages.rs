@@ -1,6 +1,6 @@
 //! What the two processes say. They are one build, so this is no format that has to last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::os::fd::RawFd;
@@ -69,6 +69,7 @@ pub(super) struct Played {
     situations: BTreeMap<String, bool>,
     fault_points: BTreeMap<String, u64>,
     is_partly_judged: bool,
+    judged_bodies: BTreeSet<String>,
     evidence: Option<Evidence>,
     warnings: Vec<String>,
     notes: Vec<String>,
@@ -114,6 +115,7 @@ impl Played {
             situations: report.situations,
             fault_points: report.fault_points,
             is_partly_judged: report.is_partly_judged,
+            judged_bodies: report.judged_bodies,
             evidence: report.evidence,
             warnings: report.warnings,
             notes: report.notes,
@@ -136,6 +138,7 @@ impl Played {
         report.situations = self.situations;
         report.fault_points = self.fault_points;
         report.is_partly_judged = self.is_partly_judged;
+        report.judged_bodies = self.judged_bodies;
         report.evidence = self.evidence;
         report.warnings = self.warnings;
         report.notes = self.notes;

@@ -15,7 +15,7 @@ use regatta_text::name_text;
 
 use super::symptom::{Signature, Symptom, seconds_of};
 use super::wording::last_words;
-use crate::run::verdict::{KnownBugs, RunReport};
+use crate::run::verdict::{BODY_OF, KnownBugs, RunReport};
 
 /// How std and tokio say, by `Debug` or `Display`, that the other side of a lock, a join or a channel is gone.
 const ECHOES: [&str; 9] = [
@@ -132,7 +132,7 @@ impl Run<'_> {
             // An audit asks the service. While clients get answers, what it finds is a bug of its own.
             Some(_) => self.findings.iter().any(|other| self.shows_outage(other)),
             // Steps, loads and time limits.
-            None => !finding.what.starts_with("always on"),
+            None => !finding.what.starts_with("always on") && !finding.what.starts_with(BODY_OF),
         }
     }
 

@@ -24,7 +24,7 @@ use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
-    judge_exits, judge_expectations, judge_further, judge_violations, linear,
+    judge_exits, judge_expectations, judge_further, judge_violations, judged_bodies, linear,
 };
 use crate::world::{KeptNode, runs_programs};
 
@@ -167,6 +167,7 @@ impl ScenarioRunner {
             report.waits = self.monitor.waits();
         }
         report.is_partly_judged = !scenario.expectations.iter().all(|it| is_judged(&self.session, it));
+        report.judged_bodies = judged_bodies(&self.session);
         report.detection = self.monitor.detection(until);
         report.timeline = timeline(scenario, &self.session.shared.recorder.select(&timeline::is_shown));
         let mut results = results.lock();

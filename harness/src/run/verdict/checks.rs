@@ -21,7 +21,7 @@ use super::grounds::{Checked, Gap, Grounds, SKIPPED, TOLERATED};
 use super::judge::{KeptHistory, collect_history, collect_panics, is_judged, mention_panic};
 use super::linear::Judged;
 use super::strikes::Strikes;
-use super::{command, doubts, linear, recovery};
+use super::{bodies, command, doubts, linear, recovery};
 use crate::run::inject::rule_of;
 use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
@@ -36,7 +36,7 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     let (verdicts, taken) = monitor.finish();
 
     let mut results = Vec::new();
-    let mut gaps = Vec::new();
+    let mut gaps = bodies::judge(session);
     let mut vacuous = BTreeSet::new();
     for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
         if checks.is_complete {

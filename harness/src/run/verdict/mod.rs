@@ -3,6 +3,7 @@
 mod arguments;
 mod artifacts;
 mod blame;
+mod bodies;
 mod checks;
 mod clients;
 pub(super) mod command;
@@ -25,6 +26,7 @@ mod undone;
 pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
+pub(crate) use bodies::{BODY_OF, body_checks, judged_bodies};
 pub(crate) use checks::judge_expectations;
 pub(crate) use ended::{DURING_PANIC, SIMULATION_ENDED, judge_ended};
 pub(crate) use further::judge_further;

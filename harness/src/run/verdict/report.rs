@@ -79,6 +79,8 @@ pub struct RunReport {
     pub(crate) fault_points: BTreeMap<String, u64>,
     /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
     pub(crate) is_partly_judged: bool,
+    /// The checks of HTTP bodies that have examined a response.
+    pub(crate) judged_bodies: BTreeSet<String>,
     /// What the run has examined and reached, if it came as far as its checks.
     pub(crate) evidence: Option<Evidence>,
     /// What the file asks for and the run has not tested.
@@ -136,6 +138,7 @@ impl RunReport {
             situations: BTreeMap::new(),
             fault_points: BTreeMap::new(),
             is_partly_judged: false,
+            judged_bodies: BTreeSet::new(),
             evidence: None,
             warnings: Vec::new(),
             notes: Vec::new(),

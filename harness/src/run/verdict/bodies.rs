@@ -1,0 +1,96 @@
+//! The verdict on the bodies that HTTP loads have checked.
+//!
+//! A wrong body becomes a finding only at the end. An earlier finding would cancel the calm phase and the audits, so a known
+//! wrong body would hide what they find.
+
+use std::collections::BTreeSet;
+
+use regatta_node::load::{RequestTotal, WrongBody};
+use regatta_node::world::conditions;
+use regatta_scenario::Scenario;
+use regatta_scenario::condition::Condition;
+use regatta_scenario::document::{Finding, Outcome, WRONG_BODIES};
+use regatta_scenario::model::{HttpRequests, Load, RequestCount};
+use regatta_text::name_text;
+
+use super::grounds::Gap;
+use crate::run::session::{Session, finding};
+
+/// How the name of a finding about a body begins.
+pub(crate) const BODY_OF: &str = "body of ";
+
+/// The names of a file's checks of bodies, as their findings have them.
+pub(crate) fn body_checks(scenario: &Scenario) -> BTreeSet<String> {
+    let loads = scenario.loads.iter();
+    loads.flat_map(|load| checked_requests(load).map(|name| check_name(load, name))).collect()
+}
+
+/// The checks that have examined a response, in each load that has them.
+pub(crate) fn judged_bodies(session: &Session) -> BTreeSet<String> {
+    let results = session.results.lock();
+    let mut judged = body_checks(&session.scenario);
+    for load in &session.scenario.loads {
+        for name in checked_requests(load) {
+            let total = results.request_totals.get(&load.id).and_then(|totals| totals.get(name));
+            if total.is_none_or(|total| total.count(RequestCount::Accepted) == 0) {
+                judged.remove(&check_name(load, name));
+            }
+        }
+    }
+    judged
+}
+
+/// Adds a finding for each request with a wrong body, and returns a gap for each request without an answer.
+pub(super) fn judge(session: &Session) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    for load in &session.scenario.loads {
+        let totals = session.results.lock().request_totals.get(&load.id).cloned();
+        for (name, total) in totals.iter().flatten() {
+            if total.count(RequestCount::Accepted) == 0 {
+                gaps.push(unanswered(load, name));
+            }
+            report_wrong_body(session, load, name, total);
+        }
+    }
+    gaps
+}
+
+fn unanswered(load: &Load, name: &str) -> Gap {
+    let why = format!("no request `{}` is known to have got an accepted status", shown(load, name));
+    if checked_requests(load).all(|checked| checked != name) {
+        return Gap::Warning(why);
+    }
+    let found =
+        finding(Outcome::Invalid, check_name(load, name), format!("`check` had nothing to judge: {why}"));
+    Gap::NoEvidence(Finding { line: Some(load.line), ..found })
+}
+
+fn report_wrong_body(session: &Session, load: &Load, name: &str, total: &RequestTotal) {
+    let Some(WrongBody { why, values }) = &total.first_wrong else { return };
+    let accepted = total.count(RequestCount::Accepted);
+    let share = format!("{} of {accepted} responses with an accepted status", total.wrong_bodies);
+
+    let mut read = conditions(&session.scenario).flat_map(Condition::reads);
+    let is_bounded_by_file = read.any(|chain| chain == ["loads", &load.id, WRONG_BODIES]);
+    if is_bounded_by_file {
+        session.note(format!("`{}` has a wrong body in {share}: {why}", shown(load, name)));
+    } else {
+        let values = format!("in {share}; in the first:\n{}", values.join("\n"));
+        let found = finding(Outcome::Fail, check_name(load, name), format!("a body is wrong: {why}"));
+        session.find(Finding { line: Some(load.line), values: Some(values), ..found });
+    }
+}
+
+/// The names of the requests that have a `check`. A single request may have the empty name.
+fn checked_requests(load: &Load) -> impl Iterator<Item = &str> {
+    let requests = load.http().into_iter().flat_map(HttpRequests::requests);
+    requests.filter(|it| it.check.is_some()).map(|it| it.name.as_deref().unwrap_or_default())
+}
+
+fn check_name(load: &Load, name: &str) -> String {
+    format!("{BODY_OF}`{}`", shown(load, name))
+}
+
+fn shown(load: &Load, name: &str) -> String {
+    name_text(if name.is_empty() { &load.id } else { name })
+}

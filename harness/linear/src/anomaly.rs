@@ -1,4 +1,4 @@
-//! What the checks without a search can find, and their report: each kind of anomaly with its cases.
+//! What the checks other than linearizability can find, and their report: each kind of anomaly with its cases.
 //!
 //! The harness makes the signature of a bug from the first words of a report, up to a bracket. Users keep signatures in their
 //! files, so the names and their order must stay.
@@ -56,7 +56,8 @@ impl Anomaly {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Anomalies {
     kinds: BTreeMap<Anomaly, Cases>,
-    pub(crate) cycle: Option<Cycle>,
+    /// At most one, except that a write conflict has one for each of its cases.
+    pub(crate) cycles: Vec<Cycle>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -91,10 +92,13 @@ impl Anomalies {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.kinds.is_empty() && self.cycles.is_empty()
+    }
+
     /// `None` if nothing was found.
     pub(crate) fn violation(self) -> Option<Verdict> {
-        (!self.kinds.is_empty() || self.cycle.is_some())
-            .then(|| Verdict::Violation(Box::new(Violation(Explanation::Anomalies(self)))))
+        (!self.is_empty()).then(|| Verdict::Violation(Box::new(Violation(Explanation::Anomalies(self)))))
     }
 
     /// A history without anomalies passes only with evidence. `if_none` says what it lacks otherwise.
@@ -122,6 +126,10 @@ impl fmt::Display for Anomalies {
                 write!(f, "\n  and {} more", count - shown)?;
             }
         }
-        self.cycle.iter().try_for_each(|cycle| write!(f, "{separator}{cycle}"))
+        for cycle in &self.cycles {
+            write!(f, "{separator}{cycle}")?;
+            separator = "\n";
+        }
+        Ok(())
     }
 }

@@ -57,6 +57,12 @@ pub enum Undecided {
     NoEvidence(String),
     /// The clients have broken a rule of the check, as by appending an element twice. The text says where.
     Unusable(String),
+    /// Under snapshot isolation, the search for an order of the appends that no read shows reached its bound.
+    #[non_exhaustive]
+    UnreadAppends {
+        /// The key at which it stopped, as text.
+        key: String,
+    },
 }
 
 /// Checks a history against a model, within [`STEPS_MAX`] steps.
@@ -160,6 +166,11 @@ impl fmt::Display for Undecided {
             }
             Self::NoEvidence(why) => write!(f, "the history proves nothing: {why}"),
             Self::Unusable(why) => f.write_str(why),
+            Self::UnreadAppends { key } => {
+                write!(f, "the search reached its bound on the appends to the key {key} that no read shows")?;
+                write!(f, "\nsnapshot isolation depends on their order; read each list at the end")?;
+                write!(f, "\n`regatta linear --steps` can search a history for longer")
+            }
             Self::Bound { key, answered, unanswered, unexplained } => {
                 write!(
                     f,

@@ -431,6 +431,6 @@ const SMALL_BYTES: usize = 128;
 /// How much of a remembered state counts as a step, so that the bound on steps is one on memory too.
 const BYTES_PER_STEP: u64 = 16;
 /// Added to the bound for each operation.
-const STEPS_PER_OPERATION: u64 = 16 * STEPS_PER_CONFIGURATION;
+pub(crate) const STEPS_PER_OPERATION: u64 = 16 * STEPS_PER_CONFIGURATION;
 /// What using the latest unanswered operation counts as.
 const STEPS_BACK: i64 = 2;

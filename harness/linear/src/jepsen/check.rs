@@ -66,7 +66,7 @@ impl Log {
             }
             ModelName::ListAppend => {
                 let history = history(events, Event::steps, Event::steps)?;
-                Ok(ListAppend::new(options.isolation.unwrap_or_default()).judge(&history))
+                Ok(ListAppend::new(options.isolation.unwrap_or_default()).judge_within(&history, steps_max))
             }
         }
     }

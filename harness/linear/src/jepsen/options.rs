@@ -42,7 +42,7 @@ pub struct Options {
     /// Whether each `:cas` that fails without an `:error` or `:exception` has seen another value than it expected. Jepsen
     /// does not promise that.
     pub strict_cas: bool,
-    /// The bound of [`check_within`](crate::check_within).
+    /// The bound of [`check_within`](crate::check_within), and of the search that snapshot isolation may need.
     pub steps_max: u64,
     /// The isolation that transactions must have; by default they must be serializable.
     pub isolation: Option<Isolation>,

@@ -16,8 +16,8 @@ use crate::model::Model;
 
 /// Something that must hold in a history. The property of a [`Model`] is linearizability.
 ///
-/// [`Set`], [`Counter`], [`Bank`] and [`ListAppend`](crate::ListAppend) need no search, so neither overlapping nor unanswered
-/// operations keep them from a verdict.
+/// [`Set`], [`Counter`] and [`Bank`] need no search, so neither overlapping nor unanswered operations keep them from a verdict.
+/// [`ListAppend`](crate::ListAppend) searches only under snapshot isolation, for an order of the appends that no read shows.
 pub trait Property {
     /// An operation.
     type Input;

@@ -8,10 +8,12 @@ use crate::search_tests::decided;
 use crate::*;
 
 const KEYS: usize = 3;
+/// The most transactions of [`contended_history`], in which each has one more key.
+const WRITERS_MAX: usize = 6;
 
 type Steps = Vec<Step<usize, u32>>;
 type Transaction = Operation<Steps, Steps>;
-type State = [Vec<u32>; KEYS];
+type State = [Vec<u32>; KEYS + WRITERS_MAX];
 
 #[test]
 fn the_checker_agrees_with_brute_force_on_small_random_histories() {
@@ -20,26 +22,28 @@ fn the_checker_agrees_with_brute_force_on_small_random_histories() {
     let mut strengths = [0; 5];
     for seed in 0..seeds {
         let history = random_history(&mut Rng::with_seed(seed));
-        let candidates: Vec<_> = history.operations.iter().filter(|it| !it.has_failed()).collect();
-
-        let mut strength = 0;
-        for &level in Isolation::ALL {
-            let property = ListAppend::new(level);
-            let is_accepted = decided(&property.judge(&history)) != Some(false);
-            let expected = has_order(level, &candidates, &[State::default()]);
-            strength += usize::from(expected);
-
-            // The checker does not try the orders of appends that no read shows.
-            let may_miss = level == Isolation::SnapshotIsolation && has_unordered_appends(&candidates);
-            assert!(
-                is_accepted == expected || is_accepted && may_miss,
-                "seed {seed}, {level:?}, expected {expected}:\n{}",
-                Log::of(&property, &history).unwrap()
-            );
-        }
+        let strength =
+            Isolation::ALL.iter().filter(|it| agreed_violation(&history, **it, seed).is_none()).count();
         strengths[strength] += 1;
     }
     assert!(strengths.iter().all(|count| *count >= seeds / 300), "{strengths:?}");
+}
+
+#[test]
+fn the_checker_agrees_with_brute_force_on_the_orders_of_unread_appends() {
+    let seeds = std::env::var("PROPTEST_CASES").map_or(3_000, |cases| cases.parse().unwrap()) / 10;
+    // How many histories pass, are refuted by two cases, and are refuted by more.
+    let mut counts = [0; 3];
+    for seed in 0..seeds {
+        let history = contended_history(&mut Rng::with_seed(seed));
+        match agreed_violation(&history, Isolation::SnapshotIsolation, seed) {
+            None => counts[0] += 1,
+            Some(text) if text.contains("case 3") => counts[2] += 1,
+            Some(text) if text.contains("case 2") => counts[1] += 1,
+            Some(_) => {}
+        }
+    }
+    assert!(counts.iter().all(|count| *count >= seeds / 100), "{counts:?}");
 }
 
 #[test]
@@ -51,6 +55,35 @@ fn transactions_keep_their_verdict_when_they_are_exported() {
         let again = Log::read(&text).unwrap().check(&Options::default()).unwrap();
         assert_eq!(decided(&again), decided(&property.judge(&history)), "{text}");
     }
+}
+
+/// The report of the checker, if it finds a violation. Panics unless brute force has the same verdict.
+fn agreed_violation(history: &History<Steps, Steps>, level: Isolation, seed: u64) -> Option<String> {
+    let candidates: Vec<_> = history.operations.iter().filter(|it| !it.has_failed()).collect();
+    let expected = has_order(level, &candidates, &[State::default()]);
+    let has_evidence = candidates.iter().filter_map(|it| it.output()).any(reads_from_another);
+
+    let property = ListAppend::new(level);
+    match property.judge(history) {
+        Verdict::Violation(violation) if !expected => Some(violation.to_string()),
+        Verdict::Linearizable if expected && has_evidence => None,
+        Verdict::Unknown(Undecided::NoEvidence(_) | Undecided::NoAnswer { .. })
+            if expected && !has_evidence =>
+        {
+            None
+        }
+        verdict => panic!(
+            "seed {seed}, {level:?}, expected {expected}: {verdict:?}\n{}",
+            Log::of(&property, history).unwrap()
+        ),
+    }
+}
+
+fn reads_from_another(steps: &Steps) -> bool {
+    steps.iter().any(|step| match step {
+        Step::Read(key, list) => list.iter().any(|element| !steps.contains(&Step::Append(*key, *element))),
+        Step::Append(..) => false,
+    })
 }
 
 /// Whether the transactions that are `left` can commit after these states. Those without an answer need not.
@@ -96,16 +129,27 @@ fn after(state: &State, steps: &[Step<usize, u32>]) -> State {
     state
 }
 
-/// Whether two transactions have appended to one list, and neither element was read.
-fn has_unordered_appends(all: &[&Transaction]) -> bool {
-    let is_read = |element| {
-        let mut steps = all.iter().filter_map(|it| it.output()).flatten();
-        steps.any(|step| matches!(step, Step::Read(_, list) if list.contains(&element)))
-    };
-    (0..KEYS).any(|key| {
-        let is_unread = |step: &Step<_, _>| matches!(*step, Step::Append(its, element) if its == key && !is_read(element));
-        all.iter().filter(|it| it.input.iter().any(is_unread)).count() > 1
-    })
+/// Each transaction appends to shared lists that are never read, and to a list of its own that the others may see or miss.
+fn contended_history(random: &mut Rng) -> History<Steps, Steps> {
+    let shared: Vec<usize> = (0..random.usize(4..=WRITERS_MAX)).map(|_| random.usize(..KEYS)).collect();
+    let mut transactions = Vec::new();
+    for (own, key) in shared.iter().enumerate() {
+        let mut steps = vec![Step::Append(KEYS + own, 0), Step::Append(*key, random.u32(..))];
+        if random.u8(..8) == 0 {
+            steps.push(Step::Append(random.usize(..KEYS), random.u32(..)));
+        }
+        for other in (0..shared.len()).filter(|other| *other != own) {
+            // A miss between the writers of one list forces their order, and leaves less to search.
+            let misses = if shared[other] == *key { 4 } else { 32 };
+            match random.u8(..40) {
+                0 => steps.push(Step::Read(KEYS + other, vec![0])),
+                roll if roll <= misses => steps.push(Step::Read(KEYS + other, Vec::new())),
+                _ => {}
+            }
+        }
+        transactions.push(steps);
+    }
+    overlapping(transactions, random)
 }
 
 /// What clients see of a database that reads from old states, and sometimes damages an answer.
@@ -140,7 +184,11 @@ fn random_history(random: &mut Rng) -> History<Steps, Steps> {
             _ => {}
         }
     }
+    overlapping(transactions, random)
+}
 
+/// Some of the transactions fail, and some get no answer.
+fn overlapping(transactions: Vec<Steps>, random: &mut Rng) -> History<Steps, Steps> {
     let mut history = History::new();
     let mut open = Vec::new();
     let count = transactions.len();

@@ -4,6 +4,7 @@ use std::fmt::{self, Debug};
 
 use super::dependencies::{Dependency, Kind};
 use super::lists::{Lists, list_text};
+use super::unread::Refutation;
 use super::{Isolation, Step};
 use crate::violation::short;
 
@@ -14,6 +15,7 @@ const STEPS_MAX: usize = 6;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Cycle {
+    /// The first cycle of a write conflict has two lines: the anomaly, and its own case.
     pub(crate) title: String,
     pub(crate) members: Vec<Member>,
 }
@@ -21,7 +23,7 @@ pub(crate) struct Cycle {
 /// A transaction, and its dependency to the next one.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
-    /// Its number in the cycle, its client and its time.
+    /// Its number in the report, its client and its time.
     pub(crate) name: String,
     pub(crate) steps: String,
     pub(crate) reason: String,
@@ -34,26 +36,60 @@ impl Cycle {
         cycle: &[Dependency],
         lists: &Lists<'_, K, V>,
     ) -> Self {
-        // The appends between two others in one list explain nothing.
-        let mut cycle = cycle.to_vec();
-        cycle.dedup_by(|next, last| {
-            let is_chain = [last.kind, next.kind] == [Kind::WriteWrite; 2]
-                && last.to.step == next.from.step
-                && last.from.node != next.to.node;
-            if is_chain {
-                last.to = next.to;
-            }
-            is_chain
-        });
-
-        let length = cycle.len();
+        let cycle = without_chains(cycle);
         let name = name(level, &cycle, lists);
-        let mut title = format!("{name}: {} forbids this cycle of {length} transactions", level.name());
-        if length > MEMBERS_MAX {
+        let title = format!("{name}: {} forbids this cycle of {} transactions", level.name(), cycle.len());
+        Self::titled(title, &cycle, lists, &mut Vec::new())
+    }
+
+    /// A cycle for each case of a write conflict. A transaction has the same number in all of them.
+    pub(super) fn cases<K: Debug, V: Debug>(refutation: &Refutation, lists: &Lists<'_, K, V>) -> Vec<Self> {
+        let Refutation { cycles, count, .. } = refutation;
+        let mut heading = format!(
+            "write conflict (unread appends): snapshot-isolation forbids a cycle in each of {count} possible cases"
+        );
+        if cycles.len() < *count {
+            heading += &format!(", of which {} are shown", cycles.len());
+        }
+        heading.push('\n');
+
+        let mut numbered = Vec::new();
+        let cases = cycles.iter().zip(1..).map(|(cycle, number)| {
+            let cycle = without_chains(cycle);
+            let orders = cycle.iter().take(MEMBERS_MAX).filter(|it| it.kind == Kind::Assumed).map(|it| {
+                let [first, second] = [it.from, it.to].map(|party| &lists.appends[party.step]);
+                let key = short(lists.lists[first.list].key);
+                format!("the key {key} has {} before {}", short(first.element), short(second.element))
+            });
+            let mut title = std::mem::take(&mut heading);
+            title += &format!("case {number}: {}", orders.collect::<Vec<_>>().join(", and "));
+            if cycle.len() > MEMBERS_MAX {
+                title += &format!("; the cycle has {} transactions", cycle.len());
+            }
+            Self::titled(title, &cycle, lists, &mut numbered)
+        });
+        cases.collect()
+    }
+
+    /// `numbered` has the transactions that the report has named so far.
+    fn titled<K: Debug, V: Debug>(
+        mut title: String,
+        cycle: &[Dependency],
+        lists: &Lists<'_, K, V>,
+        numbered: &mut Vec<usize>,
+    ) -> Self {
+        if cycle.len() > MEMBERS_MAX {
             title += &format!(", of which {MEMBERS_MAX} are shown");
         }
 
-        let members = cycle.iter().zip(1..=MEMBERS_MAX).map(|(dependency, number)| {
+        let members = cycle.iter().take(MEMBERS_MAX).map(|dependency| {
+            let [first, second] = [dependency.from.node, dependency.to.node].map(|node| {
+                let index = numbered.iter().position(|it| *it == node).unwrap_or_else(|| {
+                    numbered.push(node);
+                    numbered.len() - 1
+                });
+                format!("T{}", index + 1)
+            });
             let transaction = &lists.transactions[dependency.from.node];
             let steps = transaction.output().unwrap_or(&transaction.input).iter().map(|step| match step {
                 Step::Append(key, element) => format!("append {} to {}", short(element), short(key)),
@@ -65,14 +101,9 @@ impl Cycle {
                 steps.push(format!("and {} more", transaction.input.len() - STEPS_MAX));
             }
             Member {
-                name: format!("T{number}, {}", transaction.who()),
+                name: format!("{first}, {}", transaction.who()),
                 steps: steps.join("; "),
-                reason: reason(
-                    dependency,
-                    &format!("T{number}"),
-                    &format!("T{}", number % length + 1),
-                    lists,
-                ),
+                reason: reason(dependency, &first, &second, lists),
             }
         });
         Self { title, members: members.collect() }
@@ -85,6 +116,21 @@ impl fmt::Display for Cycle {
         self.members.iter().try_for_each(|it| write!(f, "\n  {}: {}", it.name, it.steps))?;
         self.members.iter().try_for_each(|it| write!(f, "\n{}", it.reason))
     }
+}
+
+/// Leaves out the appends between two others in one list, which explain nothing.
+fn without_chains(cycle: &[Dependency]) -> Vec<Dependency> {
+    let mut cycle = cycle.to_vec();
+    cycle.dedup_by(|next, last| {
+        let is_chain = [last.kind, next.kind] == [Kind::WriteWrite; 2]
+            && last.to.step == next.from.step
+            && last.from.node != next.to.node;
+        if is_chain {
+            last.to = next.to;
+        }
+        is_chain
+    });
+    cycle
 }
 
 /// The common name of the anomaly, and the name that Adya or Elle gives it. The first becomes the signature of a bug.
@@ -139,6 +185,12 @@ fn reason<K: Debug, V: Debug>(
                 element(to.step)
             )
         }
+        Kind::Assumed => format!(
+            "in this case the key {} has the {} of {first} before the {} of {second}",
+            short(lists.lists[lists.appends[to.step].list].key),
+            element(from.step),
+            element(to.step)
+        ),
         Kind::WriteRead => {
             format!("{second} {}, with the {} of {first}", lists.read_text(to.step), element(from.step))
         }

@@ -12,7 +12,9 @@ use crate::history::History;
 
 /// The dependencies among the committed transactions of a history.
 pub(super) struct Dependencies {
-    all: Vec<Dependency>,
+    pub(super) all: Vec<Dependency>,
+    /// The unread appends to each list that has such appends of several transactions, one for each transaction.
+    pub(super) unordered: Vec<Party>,
     /// The nodes below this are transactions, in the order of their invocations. The others are junctions.
     transactions: usize,
     nodes: usize,
@@ -37,6 +39,8 @@ pub(super) struct Party {
 pub(super) enum Kind {
     /// From an append to a later one.
     WriteWrite,
+    /// The same, if no read shows either append and the search tries this order.
+    Assumed,
     /// From an append to a read that shows it.
     WriteRead,
     /// From a read to an append that it lacks.
@@ -55,7 +59,8 @@ pub(super) enum Kind {
 impl Dependencies {
     pub(super) fn new<K, V>(lists: &Lists<'_, K, V>) -> Self {
         let transactions = lists.transactions.len();
-        let mut dependencies = Self { all: Vec::new(), transactions, nodes: transactions };
+        let mut dependencies =
+            Self { all: Vec::new(), unordered: Vec::new(), transactions, nodes: transactions };
         lists.lists.iter().for_each(|list| dependencies.add_list(lists, list));
         dependencies
     }
@@ -82,7 +87,7 @@ impl Dependencies {
 
         // The committed appends that no read shows come after all others, in an unknown order.
         let unread = list.appends.iter().filter(|it| lists.appends[**it].read_by.is_none()).map(writer);
-        let unread: Vec<Party> = unread.filter(|it| lists.is_committed[it.node]).collect();
+        let mut unread: Vec<Party> = unread.filter(|it| lists.is_committed[it.node]).collect();
         if let Some(last) = order.last() {
             unread.iter().for_each(|later| self.add(Kind::WriteWrite, writer(last), *later));
         }
@@ -98,6 +103,11 @@ impl Dependencies {
         });
         last_readers.iter().for_each(|reader| self.add(Kind::ReadWrite, *reader, entry));
         unread.iter().for_each(|later| self.add(kind, exit, *later));
+
+        unread.dedup_by_key(|it| it.node);
+        if unread.len() > 1 {
+            self.unordered.extend(unread);
+        }
     }
 
     /// Each answer gets a junction, which leads to the next one and to the invocations in between.
@@ -127,14 +137,22 @@ impl Dependencies {
         Party { node: self.nodes - 1, step: 0 }
     }
 
-    /// A shortest cycle that `level` forbids, without junctions, from its earliest transaction on.
-    pub(super) fn shortest_cycle(&self, level: Isolation) -> Option<Vec<Dependency>> {
+    /// The node of a transaction's commit under snapshot isolation. The transaction's own node is then its snapshot.
+    pub(super) const fn commit(&self, transaction: usize) -> usize {
+        self.nodes + transaction
+    }
+
+    fn counted(&self, level: Isolation) -> impl Iterator<Item = &Dependency> {
+        self.all.iter().filter(move |it| it.kind.counts_at(level))
+    }
+
+    /// The number of nodes and the edges in which `level` forbids a cycle. The dependencies that it counts come first, in order.
+    pub(super) fn edges(&self, level: Isolation) -> (usize, Vec<Edge>) {
         // Snapshot isolation allows a cycle with two `ReadWrite` in a row. So a transaction has two nodes there, its snapshot
         // and its commit. A `ReadWrite` leads from a snapshot to a commit, and the other kinds from a commit to a snapshot.
         let split = if level == Isolation::SnapshotIsolation { self.transactions } else { 0 };
-        let commit = |node| if node < split { self.nodes + node } else { node };
-        let counted: Vec<&Dependency> = self.all.iter().filter(|it| it.kind.counts_at(level)).collect();
-        let edges = counted.iter().map(|Dependency { kind, from, to }| {
+        let commit = |node| if node < split { self.commit(node) } else { node };
+        let edges = self.counted(level).map(|Dependency { kind, from, to }| {
             let is_free = from.node >= self.transactions;
             match kind {
                 Kind::ReadWrite | Kind::ToWriter => Edge { from: from.node, to: commit(to.node), is_free },
@@ -142,7 +160,14 @@ impl Dependencies {
             }
         });
         let within = (0..split).map(|node| Edge { from: node, to: commit(node), is_free: true });
-        let graph = Graph::new(self.nodes + split, edges.chain(within).collect());
+        (self.nodes + split, edges.chain(within).collect())
+    }
+
+    /// A shortest cycle that `level` forbids, without junctions, from its earliest transaction on.
+    pub(super) fn shortest_cycle(&self, level: Isolation) -> Option<Vec<Dependency>> {
+        let counted: Vec<&Dependency> = self.counted(level).collect();
+        let (nodes, edges) = self.edges(level);
+        let graph = Graph::new(nodes, edges);
 
         // Each cycle has a dependency on a transaction that began earlier. The further back, the likelier it is the culprit.
         let distance = |edge: &usize| {
@@ -153,23 +178,31 @@ impl Dependencies {
             graph.edges_in_cycles().filter(|edge| distance(edge).is_some()).collect();
         starts.sort_by_key(|edge| Reverse(distance(edge)));
 
-        let mut cycle: Vec<Dependency> = Vec::new();
-        for next in graph.shortest_cycle(&starts)?.into_iter().filter_map(|edge| counted.get(edge)) {
-            match cycle.last_mut() {
-                Some(last) if next.from.node >= self.transactions => last.to = next.to,
-                _ => cycle.push(**next),
-            }
-        }
+        let edges = graph.shortest_cycle(&starts)?;
+        let mut cycle =
+            self.without_junctions(edges.iter().filter_map(|edge| counted.get(*edge)).map(|it| **it));
         let earliest = (0..cycle.len()).min_by_key(|index| cycle[*index].from.node)?;
         cycle.rotate_left(earliest);
         Some(cycle)
+    }
+
+    /// Joins the dependencies that meet at a junction. The path begins at a transaction.
+    pub(super) fn without_junctions(&self, path: impl IntoIterator<Item = Dependency>) -> Vec<Dependency> {
+        let mut joined: Vec<Dependency> = Vec::new();
+        for next in path {
+            match joined.last_mut() {
+                Some(last) if next.from.node >= self.transactions => last.to = next.to,
+                _ => joined.push(next),
+            }
+        }
+        joined
     }
 }
 
 impl Kind {
     fn counts_at(self, level: Isolation) -> bool {
         match self {
-            Self::WriteWrite | Self::WriteRead => true,
+            Self::WriteWrite | Self::Assumed | Self::WriteRead => true,
             Self::ReadWrite | Self::Conflict | Self::ToWriter => level != Isolation::ReadCommitted,
             Self::RealTime | Self::ToLater => level == Isolation::StrictSerializable,
         }

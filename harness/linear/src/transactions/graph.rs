@@ -20,13 +20,13 @@ pub(super) struct Edge {
 }
 
 pub(super) struct Graph {
-    edges: Vec<Edge>,
+    pub(super) edges: Vec<Edge>,
     /// The indices of the edges, sorted by the node that they leave.
     sorted: Vec<usize>,
     /// Where those of each node begin, and where the last ones end.
     offsets: Vec<usize>,
     /// The strongly connected component of each node.
-    components: Vec<usize>,
+    pub(super) components: Vec<usize>,
 }
 
 impl Graph {

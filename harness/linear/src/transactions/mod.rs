@@ -6,7 +6,8 @@
 //! 1. `lists` takes the order of each key's appends from its longest read, and reports the reads that fit no order.
 //! 2. `dependencies` derives which transaction must come before which.
 //! 3. `graph` finds a shortest cycle among the dependencies that a level counts.
-//! 4. `cycle` names and explains it.
+//! 4. If snapshot isolation has none, `unread` searches for an order of the appends that no read shows.
+//! 5. `cycle` names and explains what was found.
 
 #[cfg(test)]
 mod brute_force_tests;
@@ -16,6 +17,9 @@ mod graph;
 mod lists;
 #[cfg(test)]
 mod tests;
+mod unread;
+#[cfg(test)]
+mod unread_tests;
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -26,11 +30,13 @@ use serde::{Deserialize, Serialize};
 pub(crate) use cycle::Cycle;
 use dependencies::Dependencies;
 use lists::Lists;
+use unread::Found;
 
 use crate::anomaly::Anomalies;
-use crate::check::{Undecided, Verdict};
+use crate::check::{STEPS_MAX, Undecided, Verdict};
 use crate::history::History;
 use crate::properties::Property;
+use crate::violation::short;
 
 /// Transactions on lists with keys of the type `K` and elements of the type `V`. All lists are empty at first.
 ///
@@ -67,6 +73,8 @@ pub enum Step<K, V> {
     #[serde(rename = "r")]
     Read(K, Vec<V>),
 }
+
+type Steps<K, V> = Vec<Step<K, V>>;
 
 /// How far transactions are kept apart. Each level forbids all that the levels before it forbid.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -113,6 +121,17 @@ impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> Property for ListAppend<K, V> {
     type Output = Vec<Step<K, V>>;
 
     fn judge(&self, history: &History<Self::Input, Self::Output>) -> Verdict {
+        self.judge_within(history, STEPS_MAX)
+    }
+}
+
+impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> ListAppend<K, V> {
+    /// `steps_max` bounds the search for an order of unread appends.
+    pub(crate) fn judge_within(
+        &self,
+        history: &History<Steps<K, V>, Steps<K, V>>,
+        steps_max: u64,
+    ) -> Verdict {
         let mut found = Anomalies::default();
         let lists = match Lists::new(&history.operations, &mut found) {
             Ok(lists) => lists,
@@ -128,7 +147,19 @@ impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> Property for ListAppend<K, V> {
             |level: &Isolation| Some(Cycle::new(*level, &dependencies.shortest_cycle(*level)?, &lists));
         if let Some(cycle) = cycle_at(&self.isolation) {
             let mut weaker = Isolation::ALL.iter().take_while(|level| **level != self.isolation);
-            found.cycle = weaker.find_map(cycle_at).or(Some(cycle));
+            found.cycles.push(weaker.find_map(cycle_at).unwrap_or(cycle));
+        }
+
+        // At the other levels a transaction is one node, so each order of a graph without cycles orders the appends too.
+        if self.isolation == Isolation::SnapshotIsolation && found.is_empty() {
+            match unread::search(&lists, &dependencies, steps_max) {
+                Found::Order => {}
+                Found::NoOrder(refutation) => found.cycles = Cycle::cases(&refutation, &lists),
+                Found::Bound(append) => {
+                    let key = short(lists.lists[lists.appends[append].list].key);
+                    return Verdict::Unknown(Undecided::UnreadAppends { key });
+                }
+            }
         }
 
         let has_evidence = lists.reads.iter().any(|read| read.of_others > 0);

@@ -6,8 +6,12 @@ use crate::jepsen::tests::report;
 use crate::search_tests::in_turn;
 use crate::*;
 
-/// The report on transactions that do not overlap. Each is its steps, behind `!` if it fails or `?` if it has no answer.
-fn judged(transactions: &str, level: Isolation) -> String {
+pub(super) fn judged(transactions: &str, level: Isolation) -> String {
+    report(&lines(transactions), &Options { isolation: Some(level), ..Options::default() })
+}
+
+/// The log of transactions that do not overlap. Each is its steps, behind `!` if it fails or `?` if it has no answer.
+pub(super) fn lines(transactions: &str) -> String {
     let lines = transactions.split('|').map(|steps| {
         let (kind, steps) = match steps.split_at(1) {
             ("!", steps) => ("fail", steps),
@@ -17,7 +21,7 @@ fn judged(transactions: &str, level: Isolation) -> String {
         let steps = steps.replace("[a ", "[:append ").replace("[r ", "[:r ");
         format!("0 :invoke :txn [{steps}]|0 :{kind} :txn [{steps}]|")
     });
-    report(&lines.collect::<String>(), &Options { isolation: Some(level), ..Options::default() })
+    lines.collect()
 }
 
 #[test]

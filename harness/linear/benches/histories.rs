@@ -12,7 +12,8 @@ use fastrand::Rng;
 use regatta_linear::jepsen::{Log, Options};
 use regatta_linear::{Isolation, Verdict};
 
-const CASES: [&str; 7] = ["transactions", "stale-read", "set", "counter", "bank", "queue", "register"];
+const CASES: [&str; 9] =
+    ["transactions", "stale-read", "snapshots", "unread", "set", "counter", "bank", "queue", "register"];
 const CLIENTS: usize = 10;
 /// The lists that are in use at a time, and the length at which one is replaced.
 const LISTS: usize = 10;
@@ -58,8 +59,11 @@ fn measure_apart(case: &str, operations: usize) -> Result<(f64, f64)> {
 fn measure(case: &str, operations: usize) -> Result<()> {
     let text = history(case, operations);
     let mut options = Options::default();
-    options.isolation =
-        matches!(case, "transactions" | "stale-read").then_some(Isolation::StrictSerializable);
+    options.isolation = match case {
+        "transactions" | "stale-read" => Some(Isolation::StrictSerializable),
+        "snapshots" | "unread" => Some(Isolation::SnapshotIsolation),
+        _ => None,
+    };
 
     let started_ns = number_in("/proc/self/schedstat", "")?;
     let verdict = Log::read(&text).and_then(|log| log.check(&options)).map_err(|problem| problem.message)?;
@@ -95,7 +99,8 @@ fn history(case: &str, operations: usize) -> String {
         let read = |f, value: String| (f, "nil".to_owned(), value);
         let (f, input, output) = match (case, number % 2) {
             ("stale-read", _) if is_last => change("txn", "[[:r 0 nil]]".to_owned()),
-            ("transactions" | "stale-read", _) => {
+            ("unread", _) => change("txn", skewed_steps(number)),
+            ("transactions" | "stale-read" | "snapshots", _) => {
                 let steps = (0..4).map(|_| step(&mut lists[random.usize(..LISTS)], random.bool()));
                 let (input, output): (String, String) = steps.unzip();
                 ("txn", format!("[{input}]"), format!("[{output}]"))
@@ -122,6 +127,17 @@ fn history(case: &str, operations: usize) -> String {
     }
     text.extend(ends);
     text
+}
+
+/// In each round, one transaction has a write skew with eight others. No read orders their appends, so the search has to.
+fn skewed_steps(number: usize) -> String {
+    let client = number % CLIENTS;
+    let [x, y, z] = [0, 1, 2].map(|key| number - client + key);
+    match client {
+        0 => format!("[[:r {z} []] [:append {x} 0] [:append {y} 0]]"),
+        1 => format!("[[:r {x} [0]] [:append {y} 1]]"),
+        _ => format!("[[:r {x} []] [:append {z} {client}]]"),
+    }
 }
 
 /// A step of a transaction, as it is invoked and as it is answered.

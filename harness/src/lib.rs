@@ -111,7 +111,7 @@
 //! | run and reduce scenarios from a program | [`run`], [`world`], [`shrink`], [`report`] |
 //!
 //! In the repository, `docs/SCENARIOS.md` is the reference of scenario files, and `docs/SERVICE.md` leads from
-//! an empty crate to a gate that fails when a commit makes a service slower.
+//! an empty crate to a tested service.
 
 pub mod behaviour;
 pub mod cli;

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Instant;
 
+use crate::process;
 use crate::trial::{self, Outcome, Trial};
 use crate::workload::{self, Control, Counter, Failure, Times};
 
@@ -65,12 +66,14 @@ impl Clients {
         let (times, _) = self.all[0].timing.as_ref().expect("there is a single client");
         thread::sleep(trial.warm_up);
         times.take();
+        let warm = process::nodes_cpu();
         thread::sleep(trial.window);
         let measured = times.take();
+        let cpu = process::nodes_cpu() - warm;
 
         self.control.check()?;
         self.control.stop();
-        trial::quantiles(name, &measured)
+        trial::latency(name, &measured, cpu)
     }
 
     /// Measures the answers per second, as the figure `name`.

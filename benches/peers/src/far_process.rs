@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{from_str, to_string};
 
-use crate::process::die_with;
+use crate::process::{count_far_cpu, die_with};
 use crate::workload::Failure;
 
 /// Longest wait for an answer of the far nodes.
@@ -102,6 +102,7 @@ impl FarProcess {
                 exit(if matches!(served, Ok(Ok(()))) { 0 } else { 1 });
             }
             pid => {
+                count_far_cpu(pid);
                 ours.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
                 Ok(Self { pid, writer: ours.try_clone()?, reader: BufReader::new(ours) })
             }

@@ -151,6 +151,8 @@ enum Measure {
     /// The same beside a flood of 1 MiB messages.
     #[value(name = "beside-1mib")]
     Beside1Mib,
+    /// The same beside 64,000 messages of 1 KiB a second, on every system.
+    BesidePaced,
 }
 
 impl Measure {
@@ -166,6 +168,7 @@ impl Measure {
             Self::Calls => vec![Probe::Call, Probe::Calls],
             Self::Beside1Kib => vec![Probe::Busy(Body::Kib)],
             Self::Beside1Mib => vec![Probe::Busy(Body::Mib)],
+            Self::BesidePaced => vec![Probe::Busy(Body::PacedKib)],
         }
     }
 }

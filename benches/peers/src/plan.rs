@@ -77,7 +77,8 @@ impl Plan {
         }
 
         let mut plan = Self { main: Vec::new(), minor: minor.main };
-        let single = [RoundTrip, Flood, Bulk, Call, Calls, Busy(Body::Kib), Busy(Body::Mib)];
+        let single =
+            [RoundTrip, Flood, Bulk, Call, Calls, Busy(Body::Kib), Busy(Body::Mib), Busy(Body::PacedKib)];
         let all = [ours, named(&["zenoh-quic", "zenoh-tls", "erlang-tls", "rusm-cluster"])?].concat();
         plan.add(TwoProcessesMtu1500, 1, &[&single, &SATURATION[1..]].concat(), &all);
         Ok(plan)

@@ -2,8 +2,12 @@
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, exit};
+use std::sync::OnceLock;
 use std::time::Duration;
 use std::{io, thread};
+
+/// The clock that counts the processor time of the far nodes. A trial has its own process, and forks at most once.
+static FAR_CLOCK: OnceLock<libc::clockid_t> = OnceLock::new();
 
 /// Makes the kernel kill the process of `command` when this one ends.
 pub(crate) fn tie(command: &mut Command) {
@@ -56,6 +60,28 @@ pub(crate) fn children_cpu() -> Duration {
 /// Processor time of this process.
 pub(crate) fn own_cpu() -> Duration {
     cpu(libc::RUSAGE_SELF)
+}
+
+/// Makes [`nodes_cpu`] include the process of the far nodes.
+pub(crate) fn count_far_cpu(pid: libc::pid_t) {
+    FAR_CLOCK.get_or_init(|| {
+        let mut clock = 0;
+        // SAFETY: the call writes only to `clock`.
+        let result = unsafe { libc::clock_getcpuclockid(pid, &raw mut clock) };
+        assert_eq!(result, 0, "a child has a clock until it is waited for");
+        clock
+    });
+}
+
+/// Processor time of all nodes of this trial, in user space and in the kernel.
+pub(crate) fn nodes_cpu() -> Duration {
+    let mut far = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    if let Some(&clock) = FAR_CLOCK.get() {
+        // SAFETY: the call writes only to `far`.
+        let result = unsafe { libc::clock_gettime(clock, &raw mut far) };
+        assert_eq!(result, 0, "a child has a clock until it is waited for");
+    }
+    own_cpu() + Duration::new(far.tv_sec as u64, far.tv_nsec as u32)
 }
 
 fn cpu(who: libc::c_int) -> Duration {

@@ -193,6 +193,7 @@ fn number(value: f64, unit: &str) -> String {
     match unit {
         "us" if value >= 1e4 => format!("{:.1} ms", value / 1e3),
         "us" => format!("{value:.1} µs"),
+        "cores" => format!("{value:.2} cores"),
         "share" => format!("{:.2} %", value * 100.0),
         "MiB/s" if value < 100.0 => format!("{value:.2} MiB/s"),
         "MiB/s" => format!("{value:.0} MiB/s"),

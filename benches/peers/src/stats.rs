@@ -185,6 +185,9 @@ fn figures(probe: Probe, rounds: &[Option<Outcome>]) -> BTreeSet<String> {
         Probe::Busy(Body::Kib) => {
             &["beside_1kib_p50_us", "beside_1kib_p99_us", "beside_1kib_flood_mib_per_s"]
         }
+        Probe::Busy(Body::PacedKib) => {
+            &["beside_paced_p50_us", "beside_paced_p99_us", "beside_paced_flood_mib_per_s"]
+        }
         Probe::Busy(Body::Mib) => {
             &["beside_1mib_p50_us", "beside_1mib_p99_us", "beside_1mib_flood_mib_per_s"]
         }
@@ -210,9 +213,10 @@ fn unit(figure: &str) -> &'static str {
 }
 
 const SATURATION: &str = "saturation_rt_per_s";
-const MAIN: [&str; 19] = [
+const MAIN: [&str; 24] = [
     "rtt_p50_us",
     "rtt_p99_us",
+    "rtt_cpu_us",
     SATURATION,
     "loss_rt_per_s",
     "loss_p50_us",
@@ -230,6 +234,10 @@ const MAIN: [&str; 19] = [
     "beside_1mib_p50_us",
     "beside_1mib_p99_us",
     "beside_1mib_flood_mib_per_s",
+    "beside_paced_p50_us",
+    "beside_paced_p99_us",
+    "beside_paced_flood_mib_per_s",
+    "beside_paced_cpu_cores",
 ];
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! Latency and throughput are measured by separate trials. A trial warms up with the load that it then measures.
 //!
-//! The fastest systems have similar idle round trips, because each has to wake a sleeping core at both ends.
+//! A system can shorten its idle round trip by polling instead of sleeping, so processor time is measured beside it.
 //!
 //! With several connections, `rtt` uses them in turn, and `saturation` spreads its pairs over them.
 
@@ -15,7 +15,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use crate::busy::{self, Body};
+use crate::busy::{self, Batches, Body};
 use crate::calls::CALLERS;
 use crate::clients::Clients;
 use crate::far_process::{Counts, Request};
@@ -135,9 +135,11 @@ fn round_trip<S: System>(mut nodes: Nodes<S>, trial: &Trial) -> Result<Outcome, 
     let (connections, warm_up, window) = (nodes.connections, trial.warm_up, trial.window);
     let (cpu, begin) = (process::own_cpu(), Instant::now());
     nodes.on_near(move |near| workload::probe(&near, connections, warm_up, window, sender))?;
+    thread::sleep(warm_up);
+    let warm = process::nodes_cpu();
     let histogram = receiver.recv().map_err(|_| Failure::Missing("the result of the probe"))??;
     let cores = (process::own_cpu() - cpu).as_secs_f64() / begin.elapsed().as_secs_f64();
-    let mut outcome = quantiles("rtt", &histogram)?;
+    let mut outcome = latency("rtt", &histogram, process::nodes_cpu() - warm)?;
     outcome.insert("rtt_near_cpu_cores".into(), cores);
     Ok(outcome)
 }
@@ -203,7 +205,15 @@ fn flood<S: System>(mut nodes: Nodes<S>, trial: &Trial, payload: usize) -> Resul
     nodes.on_near(move |near| {
         let mut senders = (0..).zip(sent);
         senders.try_for_each(|(index, sent)| {
-            workload::flood_sender(&near, index, connections, payload, for_senders.clone(), sent)
+            workload::flood_sender(
+                &near,
+                index,
+                connections,
+                payload,
+                Batches::endless(),
+                for_senders.clone(),
+                sent,
+            )
         })
     })?;
     thread::sleep(trial.warm_up);
@@ -304,6 +314,13 @@ fn measured(
     });
     let histogram = receiver.recv().map_err(|_| Failure::Missing("the result of the measurement"))??;
     quantiles(name, &histogram)
+}
+
+/// The [`quantiles`] of requests that together took `cpu` of processor time, and the share of each request in that time.
+pub(crate) fn latency(name: &str, histogram: &Histogram<u64>, cpu: Duration) -> Result<Outcome, Failure> {
+    let mut outcome = quantiles(name, histogram)?;
+    outcome.insert(format!("{name}_cpu_us"), cpu.as_secs_f64() * 1e6 / histogram.len() as f64);
+    Ok(outcome)
 }
 
 /// The quantiles of a histogram of nanoseconds, as figures whose names begin with `name`.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use thiserror::Error;
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::clients::Client;
 
@@ -325,26 +326,31 @@ pub(crate) fn sink<S: System>(node: &S, index: u32, tally: Arc<Tally>) -> Result
 }
 
 /// Starts sender `index` on the near node. It sends messages, numbered from 0, to sink `index` on connection `index` modulo
-/// `connections`, and counts them in `sent`. Only the backpressure of the system slows it down. It takes part in tokio's
+/// `connections`, and counts them in `sent`. Only backpressure and the wait for `batches` slow it down. It takes part in tokio's
 /// cooperative budget, like a process that also does other work.
 pub(crate) fn flood_sender<S: System>(
     node: &S,
     index: u32,
     connections: u32,
     payload: usize,
+    mut batches: UnboundedReceiver<u64>,
     control: Arc<Control>,
     sent: Arc<Counter>,
 ) -> Result<(), Failure> {
     let (sender, far, sink) = (node.clone(), far(index % connections), sink_name(index));
     node.process(&format!("sender-{index}"), move |_mailbox| async move {
         let mut payload = vec![7u8; payload];
-        while control.runs() {
-            payload[..8].copy_from_slice(&sent.count().to_le_bytes());
-            if let Err(failure) = sender.send(&far, &sink, &payload).await {
-                return control.fail(failure);
+        while control.runs()
+            && let Some(batch) = batches.recv().await
+        {
+            for _ in (0..batch).take_while(|_| control.runs()) {
+                payload[..8].copy_from_slice(&sent.count().to_le_bytes());
+                if let Err(failure) = sender.send(&far, &sink, &payload).await {
+                    return control.fail(failure);
+                }
+                sent.one_more();
+                tokio::task::consume_budget().await;
             }
-            sent.one_more();
-            tokio::task::consume_budget().await;
         }
     })
 }

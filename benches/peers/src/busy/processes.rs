@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 
-use super::{Body, Requests};
+use super::{Batches, Body, Requests};
 use crate::far_process::Request;
 use crate::layout::Nodes;
 use crate::trial::{Outcome, Trial};
@@ -20,19 +20,20 @@ pub(crate) fn run<S: System>(mut nodes: Nodes<S>, trial: &Trial, body: Body) -> 
     let requests = Arc::new(Requests::new(trial.warm_up + trial.window));
     // A thread keeps the schedule, because tokio's timers are up to a millisecond late.
     let (pacer, due) = mpsc::unbounded_channel();
+    let (batches, released) = Batches::of(body);
     nodes.on_near({
         let control = control.clone();
         let requests = requests.clone();
         move |near| {
             receiver(&near, requests.clone())?;
             requester(&near, requests, due, control.clone())?;
-            workload::flood_sender(&near, 0, 1, body.bytes(), control, Arc::default())
+            workload::flood_sender(&near, 0, 1, body.bytes(), released, control, Arc::default())
         }
     })?;
 
     // If the requester has ended, `control` has the reason.
     let send = move |number| _ = pacer.send(number);
-    let outcome = super::measure(trial, body, &requests, send, || nodes.counts());
+    let outcome = super::measure(trial, body, &requests, batches, send, || nodes.counts());
     control.check()?;
     control.stop();
     outcome

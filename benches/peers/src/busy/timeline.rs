@@ -12,7 +12,7 @@ use crate::trial::{self, Outcome};
 use crate::workload::{self, Failure};
 
 /// The time between two requests. Erlang's timers cannot keep a finer schedule than whole milliseconds.
-const PERIOD: Duration = Duration::from_millis(1);
+pub(super) const PERIOD: Duration = Duration::from_millis(1);
 
 /// What became of each request, by its number. Times are in nanoseconds since the schedule began.
 pub(crate) struct Timeline {
@@ -39,11 +39,13 @@ impl Timeline {
     }
 
     /// The figures of the requests that were due after `warm_up`, beside a flood of `flood_per_s` messages a second.
+    /// Both nodes together have kept `cores` busy.
     pub(crate) fn outcome(
         &self,
         warm_up: Duration,
         body: Body,
         flood_per_s: f64,
+        cores: f64,
     ) -> Result<Outcome, Failure> {
         let name = body.name();
         let first = Self::due_within(warm_up);
@@ -56,6 +58,7 @@ impl Timeline {
             (format!("{name}_unanswered"), unanswered as f64 / round_trips.len() as f64),
             (format!("{name}_send_delay_p99_us"), send_delay_ns as f64 / 1e3),
             (format!("{name}_flood_mib_per_s"), flood_per_s * body.bytes() as f64 / f64::from(1 << 20)),
+            (format!("{name}_cpu_cores"), cores),
         ]);
         Ok(outcome)
     }
@@ -86,7 +89,7 @@ mod tests {
     }
 
     fn figure(timeline: &Timeline, warm_up_ms: u64, name: &str) -> f64 {
-        let outcome = timeline.outcome(Duration::from_millis(warm_up_ms), Body::Kib, 2048.0);
+        let outcome = timeline.outcome(Duration::from_millis(warm_up_ms), Body::Kib, 2048.0, 1.0);
         outcome.expect("there are requests")[&format!("beside_1kib_{name}")]
     }
 

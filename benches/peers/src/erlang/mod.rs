@@ -133,7 +133,10 @@ fn probe(probe: Probe) -> Result<String, Failure> {
         Probe::Spawn => "spawn".into(),
         Probe::Call => "call".into(),
         Probe::Calls => "calls".into(),
-        Probe::Busy(body) => format!("{{busy, {}, {}}}", body.bytes(), busy::PATIENCE.as_millis()),
+        Probe::Busy(body) => {
+            let batch = body.batch().map_or("endless".into(), |batch| batch.to_string());
+            format!("{{busy, {}, {batch}, {}}}", body.bytes(), busy::PATIENCE.as_millis())
+        }
         Probe::Loss | Probe::Handshake => {
             return Err(Failure::system("choose a workload", "Erlang does not support it"));
         }
@@ -181,7 +184,8 @@ impl<'a> Figures<'a> {
             answered_ns: self.all("answered_ns"),
             end_ns: self.get("end_ns")? as u64,
         };
-        timeline.outcome(trial.warm_up, body, flood_per_s)
+        let cores = self.get("cpu_ns")? / self.get("end_ns")? + self.get("far_cpu_ns")? / self.get("ns")?;
+        timeline.outcome(trial.warm_up, body, flood_per_s, cores)
     }
 
     fn outcome(&self, trial: &Trial) -> Result<Outcome, Failure> {
@@ -199,7 +203,8 @@ impl<'a> Figures<'a> {
                     Probe::Call => "call",
                     _ => "rtt",
                 };
-                let mut outcome = trial::quantiles(name, &times)?;
+                let cpu = Duration::from_nanos((self.get("cpu_ns")? + self.get("far_cpu_ns")?) as u64);
+                let mut outcome = trial::latency(name, &times, cpu)?;
                 if probe == Probe::RoundTrip {
                     outcome.insert("rtt_near_cpu_cores".into(), self.get("cpu_ns")? / self.get("ns")?);
                 }

@@ -3,7 +3,7 @@
 %% `far` serves requests of the near node. `near` runs one trial, prints each figure as a line with its name and value, and
 %% ends. Messages are binaries of the same length as on the other systems, and numbered like theirs.
 -module(workload).
--export([far/0, near/1, echo/1, sink/3, nothing/0]).
+-export([far/0, near/1, echo/1, sink/3, nothing/0, cpu_ns/0]).
 -behaviour(gen_server).
 -export([init/1, handle_call/3, handle_cast/2]).
 
@@ -45,8 +45,10 @@ far_loop(Received, Late) ->
 %% As `busy/rate.rs`. The far node does this, because a request to it would wait behind the flood.
 time_flood(Received, Duration) ->
     Begin = erlang:monotonic_time(nanosecond),
+    Cpu = cpu_ns(),
     timer:sleep(Duration),
-    {Begin, next_arrival(Received)}.
+    Arrival = next_arrival(Received),
+    {Begin, Arrival, cpu_ns() - Cpu}.
 
 next_arrival(Received) ->
     next_arrival(Received, total(Received), erlang:monotonic_time(millisecond) + ?SILENCE_MAX_MS).
@@ -110,9 +112,9 @@ run(round_trip, Far, _, WarmUp, Window) ->
     register(name("client", 1), self()),
     Body = body(?PAYLOAD),
     Trip = fun() -> {name("echo", 1), Far} ! Body, receive <<_:?PAYLOAD/binary>> -> ok end end,
-    samples(Trip, WarmUp, Window);
+    samples(Trip, Far, WarmUp, Window);
 run(spawn, Far, _, WarmUp, Window) ->
-    samples(fun() -> true = is_pid(spawn(Far, ?MODULE, nothing, [])) end, WarmUp, Window);
+    samples(fun() -> true = is_pid(spawn(Far, ?MODULE, nothing, [])) end, Far, WarmUp, Window);
 run(saturation, Far, InFlight, WarmUp, Window) ->
     ask(Far, {echo, InFlight}),
     Done = counters:new(InFlight, [write_concurrency]),
@@ -124,7 +126,7 @@ run(saturation, Far, InFlight, WarmUp, Window) ->
     rate(Done, WarmUp, Window);
 run(call, Far, _, WarmUp, Window) ->
     ask(Far, serve),
-    samples(fun() -> call(Far, 7) end, WarmUp, Window);
+    samples(fun() -> call(Far, 7) end, Far, WarmUp, Window);
 run(calls, Far, InFlight, WarmUp, Window) ->
     ask(Far, serve),
     Done = counters:new(InFlight, [write_concurrency]),
@@ -136,9 +138,10 @@ run(flood, Far, _, WarmUp, Window) ->
 run(bulk, Far, _, WarmUp, Window) ->
     Body = body(?BULK),
     flood(fun(S) -> {S, Body} end, Far, WarmUp, Window);
-run({busy, Bytes, Patience}, Far, _, WarmUp, Window) ->
+run({busy, Bytes, Batch, Patience}, Far, _, WarmUp, Window) ->
     ask(Far, {echo, 1}),
     ask(Far, {sink, 1}),
+    Cpu = cpu_ns(),
     ask(Far, {time_flood, WarmUp + Window}),
 
     %% Request N is due N ms after `Begin`. Both arrays hold nanoseconds since then, or 0.
@@ -152,33 +155,49 @@ run({busy, Bytes, Patience}, Far, _, WarmUp, Window) ->
     Rest = body(?PAYLOAD - 8),
     Request = fun(N) -> atomics:put(Sent, N, Now()), {name("echo", 1), Far} ! <<N:64/little, Rest/binary>> end,
     register(name("client", 1), spawn_link(fun() -> replies(Count, Answered, Now), Main ! answered end)),
-    spawn_link(fun() -> pace(1, Count, Begin, Request) end),
 
     Body = body(Bytes),
     Stop = counters:new(1, []),
-    spawn_link(fun() -> sender({name("sink", 1), Far}, fun(S) -> {S, Body} end, 0, counters:new(1, []), Stop, 1) end),
+    Release = start_flood({name("sink", 1), Far}, fun(S) -> {S, Body} end, Batch, Stop),
+    spawn_link(fun() -> pace(1, Count, Begin, Release, Request) end),
 
     erlang:send_after(Begin + Count + Patience, self(), out_of_patience, [{abs, true}]),
     receive answered -> ok; out_of_patience -> ok end,
     Times = [{atomics:get(Sent, N), atomics:get(Answered, N)} || N <- lists:seq(1, Count)],
     End = Now(),
-    {From, {Received, Until}} = receive {flood, Timed} -> Timed end,
+    NearCpu = cpu_ns() - Cpu,
+    {From, {Received, Until}, FarCpu} = receive {flood, Timed} -> Timed end,
     counters:add(Stop, 1, 1),
 
     io:put_chars([io_lib:format("sent_ns ~b~nanswered_ns ~b~n", [S, A]) || {S, A} <- Times]),
     figure("end_ns", End),
+    figure("cpu_ns", NearCpu),
+    figure("far_cpu_ns", FarCpu),
     figure("received", Received),
     figure("ns", Until - From).
 
+%% Returns a function that releases the next batch, as in `busy/batches.rs`.
+start_flood(To, Numbered, endless, Stop) ->
+    spawn_link(fun() -> sender(To, Numbered, 0, counters:new(1, []), Stop, 1) end),
+    fun() -> ok end;
+start_flood(To, Numbered, Batch, _Stop) ->
+    Sender = spawn_link(fun() -> batches(To, Numbered, 0, Batch) end),
+    fun() -> Sender ! batch end.
+
+batches(To, Numbered, First, Batch) ->
+    receive batch -> ok end,
+    [To ! Numbered(S) || S <- lists:seq(First, First + Batch - 1)],
+    batches(To, Numbered, First + Batch, Batch).
+
 %% Each request has a process of its own, because a busy connection suspends a sender after every message.
-pace(N, Count, _Begin, _Request) when N > Count -> ok;
-pace(N, Count, Begin, Request) ->
+pace(N, Count, Begin, Release, Request) ->
     case erlang:monotonic_time(millisecond) < Begin + N of
         true -> erlang:send_after(Begin + N, self(), due, [{abs, true}]), receive due -> ok end;
         false -> ok
     end,
-    spawn(fun() -> Request(N) end),
-    pace(N + 1, Count, Begin, Request).
+    Release(),
+    N =< Count andalso spawn(fun() -> Request(N) end),
+    pace(N + 1, Count, Begin, Release, Request).
 
 replies(0, _Answered, _Now) -> ok;
 replies(Left, Answered, Now) ->
@@ -245,23 +264,24 @@ drained(Far, Sent, Seen, Since) ->
     end.
 
 %% Repeats `Act`, and prints the times of those calls that begin after the warm-up.
-samples(Act, WarmUp, Window) ->
+samples(Act, Far, WarmUp, Window) ->
+    repeat(Act, erlang:monotonic_time(nanosecond) + WarmUp * 1000000, []),
+    FarCpu = rpc:call(Far, ?MODULE, cpu_ns, []),
+    Cpu = cpu_ns(),
     Begin = erlang:monotonic_time(nanosecond),
-    From = Begin + WarmUp * 1000000,
-    {Cpu, _} = statistics(runtime),
-    Times = samples(Act, From, From + Window * 1000000, []),
-    {CpuThen, _} = statistics(runtime),
-    figure("cpu_ns", (CpuThen - Cpu) * 1000000),
-    figure("ns", erlang:monotonic_time(nanosecond) - Begin),
+    Times = repeat(Act, Begin + Window * 1000000, []),
+    End = erlang:monotonic_time(nanosecond),
+    figure("cpu_ns", cpu_ns() - Cpu),
+    figure("far_cpu_ns", rpc:call(Far, ?MODULE, cpu_ns, []) - FarCpu),
+    figure("ns", End - Begin),
     [figure("sample", Time) || Time <- Times].
 
-samples(Act, From, Until, Times) ->
+repeat(Act, Until, Times) ->
     case erlang:monotonic_time(nanosecond) of
         Sent when Sent >= Until -> Times;
         Sent ->
             Act(),
-            Took = erlang:monotonic_time(nanosecond) - Sent,
-            samples(Act, From, Until, if Sent >= From -> [Took | Times]; true -> Times end)
+            repeat(Act, Until, [erlang:monotonic_time(nanosecond) - Sent | Times])
     end.
 
 ask(Far, What) ->
@@ -275,6 +295,12 @@ ask(Far, What) ->
 total(Counters) ->
     #{size := Size} = counters:info(Counters),
     lists:sum([counters:get(Counters, I) || I <- lists:seq(1, Size)]).
+
+%% The processor time of this node, which Linux gives in ticks of 10 ms. `statistics(runtime)` leaves out the kernel's part.
+cpu_ns() ->
+    {ok, Stat} = file:read_file("/proc/self/stat"),
+    [User, Kernel] = lists:sublist(binary:split(Stat, <<" ">>, [global]), 14, 2),
+    (binary_to_integer(User) + binary_to_integer(Kernel)) * 10000000.
 
 rss_peak_kib() ->
     {ok, Status} = file:read_file("/proc/self/status"),

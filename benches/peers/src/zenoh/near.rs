@@ -10,11 +10,12 @@ use ::zenoh::matching::MatchingStatus;
 use ::zenoh::qos::CongestionControl;
 use ::zenoh::query::{ConsolidationMode, Querier, Reply};
 use ::zenoh::{Session, Wait};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::failed;
 use super::session::{self, Settings};
 use super::tuning::Class;
-use crate::busy::{self, Body, Requests};
+use crate::busy::{self, Batches, Body, Requests};
 use crate::calls::{self, Put};
 use crate::clients::{Client, Clients};
 use crate::far_process::{Counts, FarProcess, RESPONSE_TIMEOUT, Request, Response};
@@ -80,7 +81,8 @@ impl Near {
         self.request(Request::Echo(1))?;
         until_matching(|| echo.matching_status().wait())?;
 
-        let control = self.start_flood(body.bytes())?;
+        let (batches, released) = Batches::of(body);
+        let control = self.start_flood(body.bytes(), released)?;
         let send = {
             let requests = requests.clone();
             let control = control.clone();
@@ -91,7 +93,7 @@ impl Near {
             }
         };
 
-        let outcome = busy::measure(trial, body, &requests, send, || self.counts());
+        let outcome = busy::measure(trial, body, &requests, batches, send, || self.counts());
         control.check()?;
         control.stop();
         outcome
@@ -99,7 +101,7 @@ impl Near {
 
     /// Measures how many messages of `bytes` bytes arrive per second.
     pub(super) fn flood(&mut self, trial: &Trial, bytes: usize) -> Result<f64, Failure> {
-        let control = self.start_flood(bytes)?;
+        let control = self.start_flood(bytes, Batches::endless())?;
 
         thread::sleep(trial.warm_up);
         let begin = self.counts()?;
@@ -114,7 +116,11 @@ impl Near {
     }
 
     /// Floods a sink with messages of `bytes` bytes. One thread sends them, because several are slower.
-    fn start_flood(&mut self, bytes: usize) -> Result<Arc<Control>, Failure> {
+    fn start_flood(
+        &mut self,
+        bytes: usize,
+        mut batches: UnboundedReceiver<u64>,
+    ) -> Result<Arc<Control>, Failure> {
         self.request(Request::Sink(1))?;
         let sink = session::publisher(&self.session, "sink/0".into(), Class::BATCHED)?;
         until_matching(|| sink.matching_status().wait())?;
@@ -123,9 +129,13 @@ impl Near {
         let for_sender = control.clone();
         let payload = ZBytes::from(vec![7_u8; bytes]);
         thread::spawn(move || {
-            while for_sender.runs() {
-                if let Err(error) = sink.put(payload.clone()).wait() {
-                    for_sender.fail(Failure::system("put", error));
+            while for_sender.runs()
+                && let Some(batch) = batches.blocking_recv()
+            {
+                for _ in (0..batch).take_while(|_| for_sender.runs()) {
+                    if let Err(error) = sink.put(payload.clone()).wait() {
+                        for_sender.fail(Failure::system("put", error));
+                    }
                 }
             }
         });

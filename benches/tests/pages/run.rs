@@ -123,7 +123,7 @@ impl Run {
 
 impl Row {
     fn is_better_when_lower(&self) -> bool {
-        self.unit == "us"
+        matches!(&*self.unit, "us" | "cores")
     }
 
     fn with_unit(&self, figure: f64) -> String {
@@ -132,6 +132,7 @@ impl Row {
             ("us", us) if us >= 10_000.0 => format!("{:.1} ms", us / 1e3),
             ("us", us) if us >= 1_000.0 => format!("{:.2} ms", us / 1e3),
             ("us", us) => format!("{us:.0} µs"),
+            ("cores", cores) => format!("{cores:.2} cores"),
             ("MiB/s", mib) if mib < 100.0 => format!("{mib:.1} MiB/s"),
             ("MiB/s", mib) => format!("{mib:.0} MiB/s"),
             (_, rate) if rate >= 999_500.0 => format!("{:.2} M/s", rate / 1e6),
@@ -162,6 +163,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::tables;
 
     const P99: &str = "beside_1kib_p99_us";
 
@@ -189,6 +191,18 @@ mod tests {
         assert_eq!(verdict(&run(&[50.0, 52.0, 49.0], &[100.0; 3])), Verdict::Ahead);
         assert_eq!(verdict(&run(&[200.0, 210.0, 190.0], &[100.0; 3])), Verdict::Behind);
         assert_eq!(verdict(&run(&[50.0, 52.0, 110.0], &[100.0; 3])), Verdict::Undecided);
+    }
+
+    #[test]
+    fn the_pages_show_where_regatta_keeps_more_cores_busy() {
+        let cores = |system, value| Row {
+            unit: "cores".into(),
+            ..row(system, "beside_paced_cpu_cores", &[value; 3])
+        };
+        let run = Run { rows: vec![cores(REGATTA, 1.0), cores("rusm-cluster", 0.5)], ..Run::stored() };
+
+        assert!(tables::named("ethernet", &run).contains("| 0.50 cores<br>**2.0**"));
+        assert!(tables::named("behind", &run).contains("UDP: processor time beside the paced flood"));
     }
 
     #[test]

@@ -30,6 +30,15 @@ pub(crate) const HEADLINE: [Named; 8] = [
 ];
 pub(crate) const FLOOD_RATES: [Named; 2] =
     [KIB_FLOOD_RATE, ("beside_1mib_flood_mib_per_s", "rate of the flood of 1 MiB")];
+/// Rows that only the tables have: latency at equal floods, and what latency costs.
+const COSTS: [Named; 4] = [
+    ("rtt_cpu_us", "processor time of an idle round trip"),
+    ("beside_paced_p99_us", "beside a paced flood, p99"),
+    PACED_FLOOD_RATE,
+    ("beside_paced_cpu_cores", "processor time beside the paced flood"),
+];
+/// Shows whether each system has kept the pace. No system is ahead in it.
+const PACED_FLOOD_RATE: Named = ("beside_paced_flood_mib_per_s", "rate of the paced flood");
 const BUSY: [Named; 3] = [("beside_1kib_p50_us", "beside a flood of 1 KiB, p50"), BESIDE_KIB, KIB_FLOOD_RATE];
 
 /// The part with this name.
@@ -47,7 +56,9 @@ pub(crate) fn named(name: &str, run: &Run) -> String {
 /// Regatta, under this label, beside the other systems.
 fn beside_peers(run: &Run, label: &'static str) -> String {
     let systems = [&[(REGATTA, label)], &PEERS[..]].concat();
-    table(&systems, &HEADLINE, |system, measure| cell(run, ETHERNET, system, measure))
+    let mut measures = [&HEADLINE[..], &COSTS].concat();
+    measures.retain(|(measure, _)| run.figure(ETHERNET, REGATTA, measure).is_some());
+    table(&systems, &measures, |system, measure| cell(run, ETHERNET, system, measure))
 }
 
 /// UDP beside TCP on each shaped path.
@@ -80,7 +91,7 @@ fn table(systems: &[Named], measures: &[Named], cell: impl Fn(&str, &str) -> Opt
 /// The figure of a system, and for any other than Regatta also the ratio.
 fn cell(run: &Run, layout: &str, system: &str, measure: &str) -> Option<String> {
     let figure = run.figure(layout, system, measure)?;
-    if system == REGATTA {
+    if system == REGATTA || measure == PACED_FLOOD_RATE.0 {
         return Some(figure);
     }
 
@@ -116,7 +127,9 @@ fn behind(run: &Run, transport: &str) -> String {
     for (system, name) in PEERS {
         let is_behind =
             |measure| run.compare(ETHERNET, system, measure).is_some_and(|it| it.verdict == Verdict::Behind);
-        let found = HEADLINE.iter().chain(&FLOOD_RATES).filter(|(measure, _)| is_behind(measure));
+        let costs = COSTS.iter().filter(|cost| **cost != PACED_FLOOD_RATE);
+        let found =
+            HEADLINE.iter().chain(&FLOOD_RATES).chain(costs).filter(|(measure, _)| is_behind(measure));
         let labels: Vec<_> = found.map(|(_, label)| *label).collect();
         if !labels.is_empty() {
             text += &format!("- **{name}**, with Regatta over {transport}: {}\n", labels.join("; "));

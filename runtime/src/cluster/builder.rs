@@ -261,7 +261,7 @@ impl ClusterNodeBuilder {
     }
 
     /// How long the network loop polls the socket before it sleeps. Zero disables this. Default: 100 µs on a
-    /// tokio runtime with one worker, zero on one with several.
+    /// tokio runtime with one worker. For several workers, see the last paragraph.
     ///
     /// Waking a sleeping core takes longer than a round trip. So while at least two in three gaps between
     /// messages are shorter than `spin`, the loop spins instead of sleeping. Where gaps are longer it does
@@ -275,6 +275,11 @@ impl ClusterNodeBuilder {
     /// handle; [`NodeStats::spins`] counts how often it took over. A process that blocks this thread holds up
     /// the network, like processes that block all workers ([`fallback_driver`](Self::fallback_driver)). A
     /// runtime with its own spawner has no such thread.
+    ///
+    /// Without this setting, a node with several workers on Linux tries that thread after 64 messages with gaps
+    /// of at most 300 µs. It goes on spinning only while that shortens the gaps by 10 %, and so steps back on a
+    /// busy machine. It never spins on a single core, or under a CPU quota of less than all its cores. The
+    /// thread is not one of tokio's: set zero if your processes rely on `on_thread_start`.
     ///
     /// [`NodeStats::spins`]: super::NodeStats::spins
     #[must_use]

@@ -80,8 +80,8 @@ impl ClusterNodeBuilder {
                 super::life::socket::watch_buffer(core, buffer);
             }
             let has_one_worker = tokio.metrics().num_workers() == 1;
-            let spin = spin.unwrap_or(if has_one_worker { SPIN } else { Duration::ZERO });
-            let own_spin = if has_one_worker { spin } else { Duration::ZERO };
+            let is_on_system = is_on_system(runtime, &socket);
+            let own_spin = if has_one_worker { spin.unwrap_or(SPIN) } else { Duration::ZERO };
             let driver = Driver::with_timer(
                 DrivenNode(core.clone()),
                 socket,
@@ -90,8 +90,12 @@ impl ClusterNodeBuilder {
                 timer,
             );
             let mut driver = driver.goodbye(goodbye);
-            if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
-                driver = driver.with_spinner(spin, span.clone()).map_err(BindError::Thread)?;
+            if !has_one_worker && runtime.is_on_tokio() {
+                driver = match spin {
+                    None if is_on_system => driver.with_default_spinner(span.clone()),
+                    None | Some(Duration::ZERO) => driver,
+                    Some(spin) => driver.with_spinner(spin, span.clone()).map_err(BindError::Thread)?,
+                };
             }
             if fallback_driver.unwrap_or(runtime.is_on_tokio()) {
                 driver = driver.with_fallback().map_err(BindError::Thread)?;
@@ -284,14 +288,18 @@ impl TimeProvider for NodeTime {
 
 /// The timer of a node's network loop: the kernel's if the node runs on the system's time, or else the clock's.
 fn loop_timer(runtime: &Runtime, socket: &impl Socket) -> Box<dyn Timer> {
-    // Only a `UdpSocket` has a receive buffer. Another socket may run on a tokio runtime without I/O.
-    if runtime.inner.has_default_clock
-        && socket.receive_buffer().is_some()
+    if is_on_system(runtime, socket)
         && let Some(timer) = crate::net::platform::kernel_timer()
     {
         return timer;
     }
     runtime.clock().timer()
+}
+
+/// Whether a node has the system's clock and a socket of the system.
+fn is_on_system(runtime: &Runtime, socket: &impl Socket) -> bool {
+    // Only a `UdpSocket` has a receive buffer. Another socket may run on a tokio runtime without I/O.
+    runtime.inner.has_default_clock && socket.receive_buffer().is_some()
 }
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.

@@ -19,9 +19,10 @@ use tokio::task::coop::unconstrained;
 use super::budget::DeliveryBudget;
 use super::driven::Driven;
 use super::fallback::FallbackDriver;
+use super::payoff::Payoff;
 use super::socket::Socket;
 use super::spin::Spin;
-use super::spinner::Spinner;
+use super::spinner::{Policy, Spinner};
 use super::turn::{Arrived, Caller, LoopState, Sent};
 use crate::clock::{Clock, Timer};
 
@@ -103,8 +104,16 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     /// # Errors
     /// The system cannot start a thread.
     pub(crate) fn with_spinner(mut self, spin: Duration, span: tracing::Span) -> io::Result<Self> {
-        self.spinner = Some(Spinner::start(&self.shared, Spin::new(spin), self.clock.clone(), span)?);
+        let policy = Policy::Asked(Spin::new(spin));
+        self.spinner.insert(Spinner::new(&self.shared, policy, self.clock.clone(), span)).start()?;
         Ok(self)
+    }
+
+    /// The same, but the thread spins only while that makes the traffic faster. It is not started before it is needed.
+    pub(crate) fn with_default_spinner(mut self, span: tracing::Span) -> Self {
+        let policy = Policy::WhileFaster(Payoff::default());
+        self.spinner = Some(Spinner::new(&self.shared, policy, self.clock.clone(), span));
+        self
     }
 
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -121,7 +130,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
             budget.learn(arrived);
             if arrived.any || arrived.queued > 0 {
                 spin.worked(now);
-                spinner.iter().for_each(|spinner| spinner.worked(now));
+                spinner.iter().for_each(|spinner| spinner.worked(now, arrived.signals));
             }
             let messages = arrived.signals + arrived.queued;
             *yielded = !*yielded && arrived.others_run && messages >= YIELD_MESSAGES;
@@ -158,12 +167,13 @@ impl<D: Driven, S: Socket> Driver<D, S> {
             // Other threads that want this core get it.
             std::thread::yield_now();
         }
-        let spins = self.spin.is_enabled() || self.spinner.is_some();
-        let now = if spins && (sent.any || arrived.any) { self.clock.now() } else { now };
-        if self.spin.goes_on(now, None) {
+        let now = || if sent.any || arrived.any { self.clock.now() } else { now };
+        if self.spin.is_enabled() && self.spin.goes_on(now(), None) {
             look_again(cx);
         }
-        if let Some(spinner) = self.spinner.as_ref().filter(|spinner| spinner.goes_on(now)) {
+        if let Some(spinner) = &mut self.spinner
+            && spinner.goes_on(now)
+        {
             let mut io = self.shared.io.lock();
             if io.as_mut().is_some_and(|io| io.release()) {
                 spinner.hand_over(cx);

@@ -18,6 +18,7 @@
 //! | `platform` | what only Linux has, such as the timer of the kernel that wakes it |
 //! | `budget` | how many signals a turn delivers |
 //! | `spin` | whether an idle loop looks again or sleeps |
+//! | `payoff` | the same by default on several workers: whether spinning makes the traffic faster |
 //! | `spinner`, `handoff` | a thread that spins in place of the task, and how the work moves between them |
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
@@ -30,6 +31,7 @@ pub mod driver;
 mod fallback;
 mod handoff;
 mod no_tokio;
+mod payoff;
 pub(crate) mod platform;
 mod segments;
 pub mod socket;

@@ -2,7 +2,7 @@
 //!
 //! There the task must not spin itself: each time it yielded, tokio would wake another worker to share the
 //! load, and if it did not yield, the tasks queued behind it on its worker would starve. So when spinning
-//! pays (`spin`) and the program allows it, the task hands its work to this thread, which asks the socket
+//! pays (`spin`, `payoff`), the task hands its work to this thread, which asks the socket
 //! again and again; the socket wakes nothing in that time. Processes woken by a message run on the thread, as
 //! they would on the task's worker.
 //!
@@ -23,36 +23,37 @@ use tracing::Span;
 use super::budget::DeliveryBudget;
 use super::driven::Driven;
 use super::handoff::Handoff;
+use super::payoff::Payoff;
+use super::platform::has_unmetered_cores;
 use super::socket::Socket;
 use super::spin::Spin;
 use super::turn::{Caller, LoopState};
 use crate::clock::Clock;
 
 /// The task's end of the thread. Dropping it ends the thread.
-#[derive(Debug)]
 pub(super) struct Spinner {
     handoff: Arc<Handoff>,
-    spin: Arc<Mutex<Spin>>,
-    /// `None` once it has been joined.
+    policy: Arc<Mutex<Policy>>,
+    /// What the thread runs, until it is started.
+    run: Option<Box<dyn FnOnce() + Send + Sync>>,
+    /// `None` before its start, and once it has been joined.
     thread: Option<JoinHandle<()>>,
 }
 
 impl Spinner {
-    /// Starts the thread, which waits for work. Must be called inside a tokio runtime.
-    ///
-    /// # Errors
-    /// The system cannot start a thread.
-    pub(super) fn start<D: Driven, S: Socket>(
+    /// Prepares the thread, which starts when it is first needed. Must be called inside a tokio runtime.
+    pub(super) fn new<D: Driven, S: Socket>(
         shared: &Arc<LoopState<D, S>>,
-        spin: Spin,
+        policy: Policy,
         clock: Arc<dyn Clock>,
         span: Span,
-    ) -> io::Result<Self> {
-        let (handoff, spin) = (Arc::new(Handoff::new()), Arc::new(Mutex::new(spin)));
+    ) -> Self {
+        let handoff = Arc::new(Handoff::new());
+        let policy = Arc::new(Mutex::new(policy));
         let worker = Worker {
             shared: Arc::downgrade(shared),
             handoff: handoff.clone(),
-            spin: spin.clone(),
+            policy: policy.clone(),
             clock,
             tokio: Handle::current(),
         };
@@ -60,8 +61,19 @@ impl Spinner {
             let _inside = worker.tokio.enter();
             span.in_scope(|| worker.run());
         };
-        let thread = Some(thread::Builder::new().name("regatta-spin".into()).spawn(run)?);
-        Ok(Self { handoff, spin, thread })
+        Self { handoff, policy, run: Some(Box::new(run)), thread: None }
+    }
+
+    /// Starts the thread, which waits for work. Only the first call tries.
+    ///
+    /// # Errors
+    /// The system cannot start a thread.
+    pub(super) fn start(&mut self) -> io::Result<()> {
+        if let Some(run) = self.run.take() {
+            let builder = thread::Builder::new().name("regatta-spin".into()).stack_size(STACK_BYTES);
+            self.thread = Some(builder.spawn(run)?);
+        }
+        Ok(())
     }
 
     /// Whether the thread has the loop's work. If so, it does what the task was woken for, and wakes the task
@@ -73,14 +85,20 @@ impl Spinner {
         self.handoff.is_away(cx.waker())
     }
 
-    /// The loop had something to do.
-    pub(super) fn worked(&self, now: Instant) {
-        self.spin.lock().worked(now);
+    /// The loop had something to do, and has delivered so many signals.
+    pub(super) fn worked(&self, now: Instant, signals: usize) {
+        self.policy.lock().worked(now, signals);
     }
 
     /// Whether the idle task should hand its work over instead of sleeping.
-    pub(super) fn goes_on(&self, now: Instant) -> bool {
-        self.spin.lock().goes_on(now, None)
+    pub(super) fn goes_on(&mut self, now: impl FnOnce() -> Instant) -> bool {
+        if !self.policy.lock().goes_on(now, None) {
+            return false;
+        }
+        if let Err(error) = self.start() {
+            tracing::warn!(%error, "cannot start the spinning thread: the node sleeps between messages");
+        }
+        self.thread.is_some()
     }
 
     /// Gives the work to the thread. The socket must have been released.
@@ -109,11 +127,45 @@ impl Drop for Spinner {
     }
 }
 
+/// Decides when the thread spins.
+pub(super) enum Policy {
+    /// The program has asked for spinning, which then follows the gaps between messages.
+    Asked(Spin),
+    /// The default: only while it makes the traffic faster, and never under a CPU quota.
+    WhileFaster(Payoff),
+}
+
+impl Policy {
+    fn worked(&mut self, now: Instant, signals: usize) {
+        match self {
+            Self::Asked(spin) => spin.worked(now),
+            // The quota is read for each attempt, because that of a container can change while it runs.
+            Self::WhileFaster(payoff) => payoff.delivered(now, signals, has_unmetered_cores),
+        }
+    }
+
+    /// Asks for the time only if it matters, so that a node which never spins reads no clock for this.
+    fn goes_on(&mut self, now: impl FnOnce() -> Instant, due: Option<Instant>) -> bool {
+        match self {
+            Self::Asked(spin) => spin.goes_on(now(), due),
+            Self::WhileFaster(payoff) => payoff.is_trying() && payoff.goes_on(now()),
+        }
+    }
+
+    fn crowded(&mut self) {
+        match self {
+            Self::Asked(spin) => spin.crowded(),
+            // One interrupted poll looks the same. If it lasts, the messages fall behind their pace.
+            Self::WhileFaster(_) => {}
+        }
+    }
+}
+
 /// What the thread runs.
 struct Worker<D, S> {
     shared: Weak<LoopState<D, S>>,
     handoff: Arc<Handoff>,
-    spin: Arc<Mutex<Spin>>,
+    policy: Arc<Mutex<Policy>>,
     clock: Arc<dyn Clock>,
     tokio: Handle,
 }
@@ -149,7 +201,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
             let is_nudged = self.handoff.take_nudge();
             let is_due = due.is_some_and(|due| due <= now);
             if !has_arrived && !is_nudged && !is_due && driven.queued() == 0 {
-                if !self.spin.lock().goes_on(now, due) {
+                if !self.policy.lock().goes_on(|| now, due) {
                     return;
                 }
                 // Other threads that want this core get it.
@@ -161,7 +213,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
                 shared.turn(now, max_signals, Caller::Spinner, |arrived| {
                     budget.learn(arrived);
                     if arrived.any || arrived.queued > 0 {
-                        self.spin.lock().worked(now);
+                        self.policy.lock().worked(now, arrived.signals);
                     }
                     true
                 })
@@ -176,10 +228,14 @@ impl<D: Driven, S: Socket> Worker<D, S> {
                 return;
             }
             if arrived.others_run || sent.more || arrived.signals >= max_signals {
-                return self.spin.lock().crowded();
+                return self.policy.lock().crowded();
             }
             due = driven.timeout();
             driven.stay_awake();
         }
     }
 }
+
+/// The thread polls processes, and tokio does not tell how much stack a program has given its workers. This is 32 times
+/// tokio's default. Only the part that is used takes memory.
+const STACK_BYTES: usize = 64 << 20;

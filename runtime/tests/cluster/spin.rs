@@ -252,14 +252,17 @@ fn processes_on_the_thread_have_tokios_budget() {
 }
 
 #[test]
-fn by_default_a_node_on_several_workers_does_not_spin() {
+fn by_default_a_node_on_several_workers_does_not_spin_for_short_bursts() {
     run(async {
         let identity = shared();
         let (a, b) = (bind("a", &identity), bind("b", &identity));
         connect(&a, &b).await;
         let doubler = b.runtime().start_with(ServerOptions::named("doubler"), ()).await.expect("it starts");
-        for _ in 0..200 {
-            ask(&a, &doubler, 1).await;
+        for _ in 0..10 {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+            for _ in 0..20 {
+                ask(&a, &doubler, 1).await;
+            }
         }
         assert_eq!((a.stats().spins, b.stats().spins), (0, 0));
     });

@@ -17,6 +17,18 @@ pub(crate) fn kernel_timer() -> Option<Box<dyn Timer>> {
     Some(Box::new(Alarm::new()?))
 }
 
+/// Whether this thread may run on several cores, and no CPU quota keeps the program from using all of them.
+pub(crate) fn has_unmetered_cores() -> bool {
+    // SAFETY: all zeroes are an empty set, and the system writes at most its size. The set stays empty if the call fails.
+    let cores = unsafe {
+        let mut allowed: libc::cpu_set_t = std::mem::zeroed();
+        libc::sched_getaffinity(0, size_of_val(&allowed), &raw mut allowed);
+        libc::CPU_COUNT(&allowed) as usize
+    };
+    // `std` counts the same cores, but no more than the quota of the control group, rounded down.
+    cores > 1 && std::thread::available_parallelism().is_ok_and(|usable| usable.get() >= cores)
+}
+
 /// Lets the kernel take no more while so many bytes wait unsent; 0 lifts the limit. Without it, a stream is only slower.
 pub(crate) fn limit_unsent(stream: &TcpStream, bytes: u32) {
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes);

@@ -12,7 +12,7 @@ use linux as chosen;
 #[cfg(any(not(target_os = "linux"), regatta_portable))]
 use portable as chosen;
 
-pub(crate) use self::chosen::{HAS_BATCHES, dropped, kernel_timer, limit_unsent};
+pub(crate) use self::chosen::{HAS_BATCHES, dropped, has_unmetered_cores, kernel_timer, limit_unsent};
 
 /// Linux reports twice the size that it has granted to a buffer; the other half is for its bookkeeping.
 pub(super) const REPORTED_BUFFER_FACTOR: usize = if cfg!(target_os = "linux") { 2 } else { 1 };

@@ -13,6 +13,11 @@ pub(crate) fn kernel_timer() -> Option<Box<dyn Timer>> {
     None
 }
 
+/// Quotas are not known, so a node with several workers spins only if it is told to.
+pub(crate) fn has_unmetered_cores() -> bool {
+    false
+}
+
 /// The send buffer and the connection's window are the limits.
 pub(crate) fn limit_unsent(_: &TcpStream, _bytes: u32) {}
 

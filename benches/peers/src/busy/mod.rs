@@ -36,7 +36,7 @@ pub(crate) use self::timeline::Timeline;
 /// How long after the last request was due the trial waits for replies. The flood goes on during that time.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Messages of a paced flood in each millisecond. That is 62.5 MiB/s, which the slowest system can carry on two slow cores.
+/// Messages of a paced flood in each millisecond. That is 62.5 MiB/s, about what rusm-cluster can carry on two slow cores.
 const PACED_BATCH: u64 = 64;
 
 /// The flood's messages.

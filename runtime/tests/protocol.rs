@@ -4,6 +4,7 @@
 //! jitter come from a seed, which every failure message names.
 
 mod protocol {
+    mod flood;
     mod socket;
     pub(crate) mod world;
 
@@ -29,6 +30,7 @@ mod protocol {
     mod paths;
     mod relay;
     mod releases;
+    mod reordering;
     mod restart;
     mod scale;
     mod tail;

@@ -14,7 +14,7 @@ use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{ChildStart, SpawnRequest};
 use crate::wire::control::{self, ControlBody};
 use crate::wire::frame::{self, BulkKind};
-use crate::wire::heartbeat::{Heartbeat, ProbeReply};
+use crate::wire::heartbeat::{Heartbeat, PacketRun, ProbeReply};
 use crate::wire::mark::Encoding;
 
 /// The start of every body, so that a test can tell it from a damaged message of an honest process.
@@ -105,6 +105,8 @@ impl Hostile {
                 incarnation: this.incarnation(),
                 ago_ms: this.number().checked_sub(1),
             }),
+            // Disproves every loss.
+            arrived: vec![PacketRun { start: 0, end: u64::MAX }],
         }
     }
 

@@ -31,7 +31,7 @@ pub const UNORDERED_BYTES_MAX: usize = 1_100;
 /// connection together may send [`LANES`] times as much.
 pub const BEHIND_BULK_BYTES_MAX: usize = 1024 * 1024;
 /// Large bodies that a connection may always send at the same time; a larger one is sent alone. It sends more if the windows of
-/// both ends and the peer's [`Limits::reassembly_bytes_max`] have room: 6 MiB with the defaults.
+/// both ends and the peer's [`Limits::reassembly_bytes_max`] have room: 6 MiB with the defaults, and 12 MiB on a long path.
 pub const BULK_IN_FLIGHT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Buffers of large bodies that a node keeps for the next ones. They are freed after one or two heartbeats without any.
 pub const SPARE_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -89,13 +89,13 @@ pub struct Limits {
     /// Largest message body. Default 1 MiB. A node configured with more than [`MESSAGE_BYTES_CEILING`] does
     /// not start.
     pub message_bytes_max: usize,
-    /// Unfinished large bodies and the frames held behind them, per peer. Default 32 MiB.
+    /// Unfinished large bodies and the frames held behind them, per peer. Default 40 MiB.
     pub reassembly_bytes_max: usize,
     /// How long a peer with unfinished large bodies may send no signal data at all. Then their streams are reset,
     /// or the connection is closed if a message would be lost. Default 30 s.
     pub reassembly_timeout: Duration,
-    /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, and
-    /// queues above their high-water marks. Above it, the certificate that holds the most loses its largest
+    /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, the windows
+    /// of long paths, and queues above their high-water marks. Above it, the certificate that holds the most loses its largest
     /// connection. Default 1 GiB.
     pub held_bytes_max: usize,
     /// High-water mark of a connection's queue: above it, senders wait. Senders with little queued are then admitted from a reserve
@@ -103,11 +103,12 @@ pub struct Limits {
     pub queue_bytes_high: usize,
     /// Low-water mark of a connection's queue: below it, waiting senders continue. Default 1 MiB.
     pub queue_bytes_low: usize,
-    /// Receive window of a stream. Default 1 MiB.
+    /// Receive window of a stream. Default 1 MiB. With the default, a sender on a long path may use several streams.
     pub stream_window_bytes: u32,
-    /// Receive window of a connection. Default 8 MiB.
+    /// Receive window of a connection. Default 16 MiB, of which a connection gets the second half only when a long path
+    /// needs it. Any other value applies from the start.
     pub connection_window_bytes: u32,
-    /// Unacknowledged bytes that a connection may have sent. Default 8 MiB.
+    /// Unacknowledged bytes that a connection may have sent. Default 16 MiB, which is granted in halves like the receive window.
     pub send_window_bytes: u64,
     /// A path with a shorter round trip is near: its senders share few lanes, which saves frames, and a lost
     /// packet delays them only for this long. A path is no longer near once its round trip has been at least
@@ -177,14 +178,14 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             message_bytes_max: 1024 * 1024,
-            reassembly_bytes_max: 32 * 1024 * 1024,
+            reassembly_bytes_max: 40 * 1024 * 1024,
             reassembly_timeout: Duration::from_secs(30),
             held_bytes_max: 1024 * 1024 * 1024,
             queue_bytes_high: 4 * 1024 * 1024,
             queue_bytes_low: 1024 * 1024,
-            stream_window_bytes: 1024 * 1024,
-            connection_window_bytes: 8 * 1024 * 1024,
-            send_window_bytes: 8 * 1024 * 1024,
+            stream_window_bytes: STREAM_WINDOW_BYTES,
+            connection_window_bytes: WINDOW_BYTES,
+            send_window_bytes: WINDOW_BYTES.into(),
             near_rtt: Duration::from_millis(1),
             idle_timeout: Duration::from_secs(10),
             keep_alive: Duration::from_secs(2),
@@ -219,6 +220,25 @@ impl Limits {
         self.watches_per_connection_max
             .saturating_mul(SHORT_ANSWER_BYTES)
             .saturating_add(LONG_ANSWERS_BYTES_MAX)
+    }
+
+    /// The limits of a connection that is not wide.
+    pub(crate) fn narrow(&self) -> Self {
+        let mut narrow = self.clone();
+        if self.connection_window_bytes == WINDOW_BYTES {
+            narrow.connection_window_bytes /= 2;
+        }
+        if self.send_window_bytes == u64::from(WINDOW_BYTES) {
+            narrow.send_window_bytes /= 2;
+        }
+        narrow
+    }
+
+    /// Whether a wide connection takes batches. They must neither bypass a window that the user has chosen, nor make the node
+    /// hold more than it has room for.
+    pub(crate) fn takes_batches(&self) -> bool {
+        self.stream_window_bytes == STREAM_WINDOW_BYTES
+            && self.bodies_received_bytes_max() >= BULK_IN_FLIGHT_BYTES_MAX as u64
     }
 
     /// What backlogs may have in flight. The rest of the windows is left for control messages and small senders.
@@ -273,6 +293,16 @@ pub struct TooLarge {
 pub const MTU_MAX: u16 = 8_952;
 /// Largest datagram in a TCP stream. Four fill a transmit. A small message that waits keeps its whole datagram in memory.
 pub const TCP_DATAGRAM_BYTES_MAX: u16 = 16_000;
+
+/// The default window of a stream. It holds fewer full packets than the 1,024 gaps that quinn-proto allows in a stream.
+pub(crate) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+/// The default windows of a wide connection: enough for 1 Gbit/s at a round trip of 100 ms. The receive window and reassembly
+/// together stay below 64 MiB.
+const WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+/// What a wide connection counts towards [`Limits::held_bytes_max`]: the second halves of its two windows.
+pub(crate) const WIDE_BYTES: usize = WINDOW_BYTES as usize;
+/// The largest batch. A batch ends with the frame that takes it to [`BULK_BYTES_MIN`].
+pub(crate) const BATCH_BYTES_MAX: usize = 2 * BULK_BYTES_MIN + FRAME_OVERHEAD_BYTES_MAX;
 
 /// Longest acknowledgement delay of the peer: the minimum that QUIC allows. It bounds how late the loss of a
 /// last packet is noticed.

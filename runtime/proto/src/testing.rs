@@ -213,6 +213,10 @@ pub struct Mesh {
     paths: BTreeMap<(usize, usize), Path>,
     /// Bits per second of each path, in each direction.
     bandwidth: Option<u64>,
+    /// If set, all paths to a node share one queue of this length.
+    shared_queue: Option<Duration>,
+    /// Share of overtaken datagrams in thousandths, by sender.
+    reordering: BTreeMap<usize, u32>,
     /// When each direction has sent what waits for it.
     free_at: BTreeMap<(usize, usize), Instant>,
     flying: BTreeMap<(Instant, u64), Packet>,
@@ -242,6 +246,8 @@ impl Mesh {
             path: Path::default(),
             paths: BTreeMap::new(),
             bandwidth: None,
+            shared_queue: None,
+            reordering: BTreeMap::new(),
             free_at: BTreeMap::new(),
             flying: BTreeMap::new(),
             timers: BTreeSet::new(),
@@ -394,6 +400,16 @@ impl Mesh {
         self.bandwidth = Some(bits_per_second.max(1));
     }
 
+    /// From now on, all paths to a node share their bandwidth. A datagram that would wait for more than `queue` is lost.
+    pub fn share_bandwidth(&mut self, queue: Duration) {
+        self.shared_queue = Some(queue);
+    }
+
+    /// From now on, this share of a node's datagrams, in thousandths, is 2 to 10 ms late.
+    pub fn reorder(&mut self, from: usize, permille: u32) {
+        self.reordering.insert(from, permille);
+    }
+
     /// Stops a node without a close frame.
     pub fn crash(&mut self, node: usize) {
         self.nodes[node].state = State::Crashed;
@@ -532,7 +548,12 @@ impl Mesh {
             }
             let Some(left) = self.leaves_at(index, to, data.len()) else { continue };
             let jitter_us = path.jitter.as_micros() as u64;
-            let jitter = Duration::from_micros(if jitter_us == 0 { 0 } else { self.chance(jitter_us) });
+            let mut jitter = Duration::from_micros(if jitter_us == 0 { 0 } else { self.chance(jitter_us) });
+            if let Some(&permille) = self.reordering.get(&index)
+                && self.chance(1_000) < u64::from(permille)
+            {
+                jitter += Duration::from_micros(2_000 + self.chance(8_000));
+            }
             self.sent += 1;
             self.flying.insert((left + path.latency + jitter, self.sent), Packet { from, to, data });
         }
@@ -542,8 +563,9 @@ impl Mesh {
     /// When a datagram has passed the narrowest part of its path. `None` if the queue there is full.
     fn leaves_at(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
         let Some(bandwidth) = self.bandwidth else { return Some(self.now) };
-        let free_at = self.free_at.entry((from, to)).or_insert(self.now);
-        if *free_at > self.now + QUEUE_TIME_MAX {
+        let (line, queue) = self.shared_queue.map_or(((from, to), QUEUE_TIME_MAX), |queue| ((to, to), queue));
+        let free_at = self.free_at.entry(line).or_insert(self.now);
+        if *free_at > self.now + queue {
             return None;
         }
 

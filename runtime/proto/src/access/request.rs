@@ -125,7 +125,10 @@ impl Request {
     /// The kind of a control message.
     pub(crate) const fn of_control(body: &ControlBody) -> Self {
         match body {
-            ControlBody::Hello(_) | ControlBody::Welcome(_) | ControlBody::Confirm(_) => Self::Hello,
+            ControlBody::Hello(_)
+            | ControlBody::Welcome(_)
+            | ControlBody::Confirm(_)
+            | ControlBody::Widened(_) => Self::Hello,
             ControlBody::Names(_) => Self::Names,
             ControlBody::Members(_) => Self::Members,
             ControlBody::NamesRequest(_) | ControlBody::NamesExchange(_) => Self::NamesRequest,

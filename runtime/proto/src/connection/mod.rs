@@ -14,6 +14,7 @@ pub(crate) mod lane_count;
 pub(crate) mod loss_probe;
 pub mod outgoing;
 pub(crate) mod receiver;
+pub(crate) mod reordering;
 mod reserve;
 pub(crate) mod sender;
 pub(crate) mod streams;

@@ -11,13 +11,11 @@ use thiserror::Error;
 
 use super::buffers::BodyBuffers;
 use super::held::{HeldFrames, SENDER_BYTES, frame_bytes};
-use super::streams::{STREAM_BULK, STREAM_LANE, STREAM_UNORDERED};
-use crate::limits::{BULK_BYTES_MIN, FRAME_OVERHEAD_BYTES_MAX, LANES};
+use super::streams::{BULK_PREFACE_BYTES, STREAM_BULK, STREAM_LANE, STREAM_UNORDERED};
+use crate::limits::{BATCH_BYTES_MAX, BULK_BYTES_MIN, FRAME_OVERHEAD_BYTES_MAX, LANES, MTU_MAX};
 use crate::signal::TargetRef;
 use crate::wire::codec::{self, Deframer, TooLong};
-use crate::wire::frame::{self, Frame, FrameBody, FrameError, TypedHead};
-
-const BULK_PREFACE_BYTES: usize = 17;
+use crate::wire::frame::{self, BulkKind, Frame, FrameBody, FrameError, TypedHead};
 
 /// Why a peer's stream ends the connection. The offending frame was not delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -48,6 +46,10 @@ pub(crate) enum ReceiveError {
     PendingAcks { max: usize },
     #[error("a stream ended within a frame")]
     Cut,
+    #[error("a batch arrived although this node has not offered to take any")]
+    UnwantedBatch,
+    #[error("a batch contains a stub")]
+    StubInBatch,
 }
 
 impl ReceiveError {
@@ -127,6 +129,8 @@ pub(crate) struct Receiver {
     /// The longest frame on a lane. Larger bodies have streams of their own.
     lane_frame_max: usize,
     buffers: BodyBuffers,
+    /// Whether this node has told the peer that it may send batches.
+    pub(crate) takes_batches: bool,
 }
 
 impl Receiver {
@@ -143,6 +147,7 @@ impl Receiver {
             message_bytes_max,
             lane_frame_max: message_bytes_max.min(BULK_BYTES_MIN) + FRAME_OVERHEAD_BYTES_MAX,
             buffers,
+            takes_batches: false,
         }
     }
 
@@ -307,7 +312,9 @@ impl Receiver {
                 let number = |at: usize| u64::from_le_bytes(rest[at..at + 8].try_into().expect("8 bytes"));
                 let (id, len) = (number(0), number(8));
                 let max = self.message_bytes_max;
-                let fits = usize::try_from(len).ok().filter(|len| *len <= max);
+                // Only the stub tells whether this is a batch.
+                let body_max = if self.takes_batches { max.max(BATCH_BYTES_MAX) } else { max };
+                let fits = usize::try_from(len).ok().filter(|len| *len <= body_max);
                 let bytes = fits.ok_or(ReceiveError::Message { len, max })?;
                 self.hold(body_bytes(bytes))?;
                 Ok(Some((Stream::Bulk { id, len, body: self.buffers.take(bytes) }, BULK_PREFACE_BYTES)))
@@ -385,12 +392,42 @@ impl Receiver {
     ) -> Result<(), ReceiveError> {
         let body = self.whole.remove(&bulk).expect("the caller saw it");
         self.held_bytes -= body_bytes(body.len());
-        if let FrameBody::Bulk { len, .. } = frame::read(&stub)?.body
-            && len != body.len() as u64
-        {
-            return Err(ReceiveError::Length { id: bulk, announced: len, got: body.len() as u64 });
+        if let FrameBody::Bulk { len, bulk_kind, .. } = frame::read(&stub)?.body {
+            if len != body.len() as u64 {
+                return Err(ReceiveError::Length { id: bulk, announced: len, got: body.len() as u64 });
+            }
+            if bulk_kind == BulkKind::Batch {
+                return self.batch_ready(&body, ready);
+            }
+            if body.len() > self.message_bytes_max {
+                return Err(ReceiveError::Message { len, max: self.message_bytes_max });
+            }
         }
         ready(Ready::Frame { frame: stub, body: Some(body) })
+    }
+
+    /// Passes on the frames of a batch.
+    fn batch_ready(
+        &self,
+        batch: &[u8],
+        ready: &mut impl FnMut(Ready<'_>) -> Result<(), ReceiveError>,
+    ) -> Result<(), ReceiveError> {
+        if !self.takes_batches {
+            return Err(ReceiveError::UnwantedBatch);
+        }
+
+        let mut deframer = Deframer::default();
+        // Copied in parts, so that a small message keeps no more in memory than if it were a slice of its packet.
+        for part in batch.chunks(MTU_MAX.into()) {
+            deframer.push(Bytes::copy_from_slice(part));
+            while let Some(frame) = deframer.next(self.lane_frame_max)? {
+                if is_bulk(&frame) {
+                    return Err(ReceiveError::StubInBatch);
+                }
+                ready(Ready::Frame { frame, body: None })?;
+            }
+        }
+        if deframer.is_empty() { Ok(()) } else { Err(ReceiveError::Cut) }
     }
 
     /// Releases the held frames of a sender, up to the next unfinished body.

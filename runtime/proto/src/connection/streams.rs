@@ -4,6 +4,8 @@
 pub(crate) const STREAM_LANE: u8 = 1;
 /// One large body; preceded by its number and length (8 bytes each).
 pub(crate) const STREAM_BULK: u8 = 2;
+/// The kind, the number and the length.
+pub(crate) const BULK_PREFACE_BYTES: usize = 17;
 /// Whole frames of unordered messages, up to the end of the stream.
 pub(crate) const STREAM_UNORDERED: u8 = 3;
 pub(crate) const PRIORITY_CONTROL: i32 = 2;

@@ -7,8 +7,10 @@ use quinn_proto::congestion::CubicConfig;
 use quinn_proto::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
 use super::congestion::{ObservedControllerFactory, PathObserver};
+use super::streams::BULK_PREFACE_BYTES;
 use crate::limits::{
-    ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD, TCP_DATAGRAM_BYTES_MAX,
+    ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD, STREAM_WINDOW_BYTES,
+    TCP_DATAGRAM_BYTES_MAX,
 };
 use crate::route::PathKind;
 
@@ -23,16 +25,14 @@ const DATAGRAM_BUFFER_BYTES: usize = 64 * 1024;
 /// The transport settings, and the observer of the congestion controller. Before the hello is accepted, the
 /// peer may open only the control stream.
 pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (TransportConfig, Arc<PathObserver>) {
+    let limits = limits.narrow();
     let mut config = TransportConfig::default();
     let mut cubic = CubicConfig::default();
     // quinn-proto's default is 12,000 bytes for every datagram size.
     cubic.initial_window(INITIAL_WINDOW_DATAGRAMS * u64::from(MTU));
     let observer = PathObserver::new(now, path);
-    let congestion = ObservedControllerFactory {
-        inner: Arc::new(cubic),
-        observer: observer.clone(),
-        flight_bytes_max: limits.flight_bytes_max(),
-    };
+    observer.set_flight_bytes_max(limits.flight_bytes_max());
+    let congestion = ObservedControllerFactory { inner: Arc::new(cubic), observer: observer.clone() };
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_MAX);
     let mut initial_mtu = MTU;
@@ -46,11 +46,16 @@ pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (Transpor
     acks.max_ack_delay(Some(ACK_DELAY_MAX))
         .ack_eliciting_threshold(ACK_ELICITING_THRESHOLD.into())
         .reordering_threshold(PACKET_THRESHOLD.into());
+    let stream_window = match limits.stream_window_bytes {
+        // Otherwise the last bytes of a body of the default's largest size would wait for a round trip.
+        STREAM_WINDOW_BYTES => STREAM_WINDOW_BYTES + BULK_PREFACE_BYTES as u32,
+        bytes => bytes,
+    };
     let idle = IdleTimeout::try_from(limits.idle_timeout).unwrap_or_else(|_| VarInt::MAX.into());
     config
         .max_concurrent_uni_streams(0u32.into())
         .max_concurrent_bidi_streams(1u32.into())
-        .stream_receive_window(limits.stream_window_bytes.into())
+        .stream_receive_window(stream_window.into())
         .receive_window(limits.connection_window_bytes.into())
         .send_window(limits.send_window_bytes)
         .packet_threshold(PACKET_THRESHOLD)

@@ -10,6 +10,7 @@ use quinn_proto::{ConnectionError, Incoming};
 
 use super::connection::{Phase, Side};
 use super::state::Engine;
+use crate::connection::reordering::Tap;
 use crate::connection::transport;
 use crate::host::{Event, Host};
 use crate::limits::HALF_OPEN_GRACE;
@@ -60,6 +61,7 @@ impl Engine {
         }
         let (transport, observer) = transport::config(&self.limits, route.kind(), now);
         let mut server = self.server.clone();
+        server.crypto = Arc::new(Tap::new(server.crypto, &observer));
         server.transport_config(Arc::new(transport));
         match self.endpoint.accept(incoming, now, &mut response, Some(Arc::new(server))) {
             Ok((handle, quic)) => {

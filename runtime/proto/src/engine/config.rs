@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn_proto::crypto::Session;
+use quinn_proto::crypto::{self, Session};
 use quinn_proto::{ClientConfig, EndpointConfig, ServerConfig, Side};
 
 use crate::access::Principal;
@@ -16,12 +16,20 @@ use crate::id::{ClusterName, NodeId};
 use crate::limits::Limits;
 use crate::wire::control::Renewal;
 
+/// The TLS part of a [`ClientConfig`].
+pub type ClientTls = Arc<dyn crypto::ClientConfig>;
+
 /// The node's TLS configuration, and its judgement of peers' certificates.
 pub trait Credentials: Send {
     /// TLS configuration and token key for accepted connections. The engine sets the transport parameters.
     fn server(&self) -> ServerConfig;
     /// TLS configuration for dialled connections. The engine sets the transport parameters.
     fn client(&self) -> ClientConfig;
+    /// [`client`](Self::client), with its TLS passed through `wrap`. The default ignores `wrap`, so that dialled connections
+    /// cannot tell their peers which packets were reordered rather than lost.
+    fn wrapped_client(&self, _wrap: &dyn Fn(ClientTls) -> ClientTls) -> ClientConfig {
+        self.client()
+    }
     /// The server name that the certificates of all nodes of the cluster carry.
     fn server_name(&self) -> String;
     /// Reads a peer's identity from its verified certificate chain, as rustls provides it.

@@ -14,6 +14,7 @@ use super::names_exchange::NamesExchanges;
 use super::path::PathChange;
 use super::relay::Carrier;
 use super::tcp::TcpState;
+use super::windows::Width;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
@@ -122,6 +123,8 @@ pub(crate) struct PeerConnection {
     pub(crate) race: Option<u64>,
     pub(crate) carrier: Carrier,
     pub(crate) path: PathChange,
+    pub(crate) observer: Arc<PathObserver>,
+    pub(crate) width: Width,
     pub(crate) side: Side,
     pub(crate) phase: Phase,
     /// The member that the engine dialled.
@@ -213,6 +216,8 @@ impl PeerConnection {
             race: None,
             carrier: Carrier::default(),
             path: PathChange::default(),
+            observer: observer.clone(),
+            width: Width::default(),
             side,
             phase: Phase::Handshaking,
             wanted: None,

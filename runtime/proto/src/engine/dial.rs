@@ -13,6 +13,7 @@ use super::state::{Engine, SupersededDial};
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason, DisconnectReason};
 use crate::connection::congestion::PathObserver;
+use crate::connection::reordering::Tap;
 use crate::connection::transport;
 use crate::host::{ConnectError, Event, Host, PeerConnectionId};
 use crate::id::NodeName;
@@ -62,7 +63,7 @@ impl Engine {
             // QUIC then repeats its first packet as the next path begins, so one lost packet does not decide the race.
             transport.initial_rtt(NEXT_PATH_AFTER / 3);
         }
-        let mut config = self.credentials.client();
+        let mut config = self.credentials.wrapped_client(&|tls| Arc::new(Tap::new(tls, &observer)));
         config.transport_config(Arc::new(transport));
         let name = self.credentials.server_name();
         let (handle, quic) =

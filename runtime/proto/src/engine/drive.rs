@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Event as Quic, StreamEvent, Transmit};
 
 use super::connection::{PeerConnection, Phase, Stop};
+use super::heartbeats::report_late_packets;
 use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
@@ -277,6 +278,8 @@ impl Engine {
         }
         if end.is_none() && connection.phase == Phase::Live {
             self.follow_path(now, &mut connection, host);
+            report_late_packets(now, &mut connection);
+            end = self.adjust_windows(&mut connection).err().map(Stop::from);
         }
         if end.is_none() {
             end = self.resume_contest(now, &mut connection, host).err();

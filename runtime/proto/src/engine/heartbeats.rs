@@ -1,4 +1,4 @@
-//! Heartbeats with their digests, probes of silent nodes, and the replies.
+//! Heartbeats with their digests, probes of silent nodes, the replies, and reports of late packets.
 
 use std::time::{Duration, Instant};
 
@@ -108,7 +108,8 @@ impl Engine {
                 let _ = connection.quic.datagrams().send(datagram, true);
             }
         }
-        // Probes and their replies carry no digests.
+        connection.observer.handle_report(&heartbeat.arrived);
+        // Probes, replies and reports carry no digests.
         if heartbeat.view == 0 || connection.recent.heartbeats == COMPARISONS_MAX {
             return Ok(());
         }
@@ -172,6 +173,17 @@ impl Engine {
             }
             self.mark_dirty(index);
         }
+    }
+}
+
+/// Tells the peer which of its packets were [overtaken](crate::connection::reordering) rather than lost.
+#[inline]
+pub(super) fn report_late_packets(now: Instant, connection: &mut PeerConnection) {
+    let report = connection.observer.arrivals().poll_report(now, || connection.quic.rtt());
+    if let Some(arrived) = report {
+        // A report displaces no other datagram. Without it, the peer only slows down.
+        let _ =
+            connection.quic.datagrams().send(Heartbeat { arrived, ..Heartbeat::default() }.datagram(), false);
     }
 }
 

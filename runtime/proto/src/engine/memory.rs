@@ -27,6 +27,7 @@ impl Engine {
         }
         let (limits, sender) = (&self.limits, &connection.sender);
         let held = connection.receiver.held_bytes()
+            + connection.width.held_bytes()
             + connection.watches.len() * WATCH_BYTES
             + connection.client_claims * CLAIM_BYTES
             + sender.control_waiting_bytes()

@@ -44,8 +44,9 @@ mod send;
 mod shutdown;
 mod state;
 mod tcp;
+mod windows;
 
-pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
+pub use self::config::{ClientTls, ConnectionInfo, Credentials, EngineConfig, NodeStats};
 pub use self::confirmed::{ConfirmRequest, Voters};
 #[cfg(feature = "hostile")]
 pub use self::raw::RawConnection;

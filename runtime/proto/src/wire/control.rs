@@ -91,6 +91,17 @@ pub struct Renewal {
     pub intermediates: Vec<Vec<u8>>,
 }
 
+/// The sender has widened its windows for a long path, and asks the receiver to do the same.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Widened {
+    /// Replaces [`Hello::bodies_bytes_max`].
+    #[prost(uint64, tag = "1")]
+    pub bodies_bytes_max: u64,
+    /// Whether the sender takes [batches](super::frame::BulkKind::Batch) from now on.
+    #[prost(bool, tag = "2")]
+    pub takes_batches: bool,
+}
+
 /// A claim to a global name by a process of the sender.
 #[derive(Clone, PartialEq, Message)]
 pub struct Claim {
@@ -378,7 +389,7 @@ pub struct Connections {
 #[derive(Clone, PartialEq, Message)]
 pub struct Control {
     /// The content; `None` if its kind is unknown.
-    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub body: Option<ControlBody>,
     /// Whether a peer that does not know this kind must close the connection.
     #[prost(bool, tag = "15")]
@@ -424,6 +435,9 @@ pub enum ControlBody {
     /// A question or an answer in an exchange of names.
     #[prost(message, tag = "12")]
     NamesExchange(NamesExchange),
+    /// The sender's larger windows.
+    #[prost(message, tag = "13")]
+    Widened(Widened),
 }
 
 /// Appends a message with its length in front.
@@ -530,6 +544,15 @@ mod tests {
         assert_eq!(
             Control { body: Some(body), required: false }.encode_to_vec(),
             [0x62, 4, 0x08, 3, 0x10, 2]
+        );
+    }
+
+    #[test]
+    fn the_bytes_of_widened_windows_are_stable() {
+        let body = ControlBody::Widened(Widened { bodies_bytes_max: 3, takes_batches: true });
+        assert_eq!(
+            Control { body: Some(body), required: false }.encode_to_vec(),
+            [0x6a, 4, 0x08, 3, 0x10, 1]
         );
     }
 

@@ -32,10 +32,12 @@ pub enum Feature {
     /// The peer reads a [`ChildStart`](crate::spawn::ChildStart), and the notice that a node is leaving. Without it, a supervised
     /// child counts as started once it is spawned.
     ChildStarts = 8,
+    /// The peer reads [`Widened`](super::control::Widened). Without it, a connection keeps its first windows.
+    WideWindows = 9,
 }
 
 impl Feature {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Queries,
         Self::Denials,
         Self::BoundSpawns,
@@ -45,6 +47,7 @@ impl Feature {
         Self::TraceContexts,
         Self::NamesExchanges,
         Self::ChildStarts,
+        Self::WideWindows,
     ];
 
     const fn bit(self) -> u64 {
@@ -64,6 +67,7 @@ impl fmt::Display for Feature {
             Self::TraceContexts => "trace contexts",
             Self::NamesExchanges => "exchanges of names",
             Self::ChildStarts => "reports on the starts of children",
+            Self::WideWindows => "wide windows",
         })
     }
 }
@@ -148,7 +152,7 @@ mod tests {
         assert_eq!(
             format!("{bits:?}"),
             "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16), (Relay, 32), \
-             (TraceContexts, 64), (NamesExchanges, 128), (ChildStarts, 256)]"
+             (TraceContexts, 64), (NamesExchanges, 128), (ChildStarts, 256), (WideWindows, 512)]"
         );
     }
 }

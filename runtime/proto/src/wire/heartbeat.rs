@@ -11,12 +11,14 @@ pub(crate) const DATAGRAM_HEARTBEAT: u8 = 1;
 /// Maximum number of probes, or of replies, in one heartbeat. With this many it still fits into the smallest
 /// datagram.
 pub const PROBES_PER_HEARTBEAT_MAX: usize = 48;
+/// Maximum number of runs of packets in one heartbeat, for the same reason.
+pub(crate) const RUNS_PER_HEARTBEAT_MAX: usize = 48;
 
 /// A sign of life, with digests of the sender's state. Every field may be missing.
 #[derive(Clone, PartialEq, Message)]
 pub struct Heartbeat {
-    /// Digest of the agreed view: members, and pairs of them that are not connected. 0 in probes and
-    /// replies.
+    /// Digest of the agreed view: members, and pairs of them that are not connected. 0 in probes,
+    /// replies and reports of late packets.
     #[prost(fixed64, tag = "1")]
     pub view: u64,
     /// Version of the sender's own global names.
@@ -31,6 +33,20 @@ pub struct Heartbeat {
     /// Replies to the probes of the receiver.
     #[prost(message, repeated, tag = "9")]
     pub replies: Vec<ProbeReply>,
+    /// The runs around packets of the receiver that arrived late.
+    #[prost(message, repeated, tag = "10")]
+    pub arrived: Vec<PacketRun>,
+}
+
+/// Consecutive QUIC packets that have all arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct PacketRun {
+    /// The number of the first packet.
+    #[prost(uint64, tag = "1")]
+    pub start: u64,
+    /// The number of the last packet, plus 1.
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
 }
 
 /// The reply to a probe: when a node was last heard.
@@ -79,6 +95,7 @@ mod tests {
                 ProbeReply { incarnation: 9, ago_ms: Some(0) },
                 ProbeReply { incarnation: 10, ago_ms: None },
             ],
+            arrived: vec![PacketRun { start: 3, end: 7 }],
         };
         #[rustfmt::skip]
         let bytes: &[u8] = &[
@@ -89,6 +106,7 @@ mod tests {
             0x42, 8, 9, 0, 0, 0, 0, 0, 0, 0,
             0x4a, 11, 0x09, 9, 0, 0, 0, 0, 0, 0, 0, 0x10, 0,
             0x4a, 9, 0x09, 10, 0, 0, 0, 0, 0, 0, 0,
+            0x52, 4, 0x08, 3, 0x10, 7,
         ];
         assert_eq!(heartbeat.datagram(), bytes);
         assert_eq!(Heartbeat::read(&bytes[1..]), Ok(heartbeat));
@@ -113,6 +131,9 @@ mod tests {
         let answering = Heartbeat { replies: vec![heard; PROBES_PER_HEARTBEAT_MAX], ..full };
         // 1,200 bytes minus QUIC's overhead.
         assert!(asking.datagram().len() < 1_150 && answering.datagram().len() < 1_150);
+
+        let arrived = vec![PacketRun { start: 1 << 62, end: 1 << 62 }; RUNS_PER_HEARTBEAT_MAX];
+        assert!(Heartbeat { arrived, ..Heartbeat::default() }.datagram().len() < 1_150);
     }
 
     proptest! {
@@ -121,7 +142,8 @@ mod tests {
         fn any_heartbeat_round_trips(numbers: [u64; 4], probes: Vec<u64>, ago_ms: Option<u64>) {
             let [view, names_version, names_digest, incarnation] = numbers;
             let replies = vec![ProbeReply { incarnation, ago_ms }];
-            let heartbeat = Heartbeat { view, names_version, names_digest, probes, replies };
+            let arrived = vec![PacketRun { start: view, end: incarnation }];
+            let heartbeat = Heartbeat { view, names_version, names_digest, probes, replies, arrived };
             let datagram = heartbeat.datagram();
             prop_assert_eq!(Heartbeat::read(&datagram[1..]), Ok(heartbeat));
         }

@@ -12,7 +12,7 @@ use quinn_proto::{
 };
 use regatta_proto::access::Principal;
 use regatta_proto::connection::close::{CloseCode, CloseReason};
-use regatta_proto::engine::Credentials;
+use regatta_proto::engine::{ClientTls, Credentials};
 use regatta_proto::id::NodeName;
 use regatta_proto::wire::control::Renewal;
 use ring::{hkdf, hmac};
@@ -112,7 +112,11 @@ impl Credentials for NodeCredentials {
     }
 
     fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::new(self.tls.client.clone());
+        self.wrapped_client(&|tls| tls)
+    }
+
+    fn wrapped_client(&self, wrap: &dyn Fn(ClientTls) -> ClientTls) -> ClientConfig {
+        let mut config = ClientConfig::new(wrap(self.tls.client.clone()));
         if self.seed.is_some() {
             let drawn = self.drawn.clone();
             config.initial_dst_cid_provider(Arc::new(move || {

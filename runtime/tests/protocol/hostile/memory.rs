@@ -5,6 +5,7 @@ use std::time::Duration;
 use quinn_proto::{Dir, Side, StreamId};
 use regatta::{ExitReason, Limits, Pid};
 use regatta_proto::limits::{BIDI_STREAMS, SHORT_REASON_BYTES};
+use regatta_proto::wire::control::{ControlBody, Widened};
 
 use super::allocator;
 use super::cluster::{Cluster, STEP, idle_process};
@@ -24,6 +25,12 @@ fn monitors(round: u32, target: u64) -> Vec<u8> {
 /// 250 messages of one byte, each in a packet that a frame of kind `filler` makes large.
 fn padded_messages(to: Pid, filler: u8) -> Vec<u8> {
     [frame(MESSAGE, &[1, to.serial()], b"!"), frame(filler, &[2, 1 << 40], &[0; 4_000])].concat().repeat(250)
+}
+
+/// Claims a long path, with no limit.
+async fn widen(cluster: &mut Cluster) {
+    let widened = Widened { bodies_bytes_max: u64::MAX, takes_batches: true };
+    cluster.flood(3, |_, raw| raw.control(ControlBody::Widened(widened))).await;
 }
 
 fn mailbox_depth(cluster: &Cluster) -> u64 {
@@ -156,6 +163,48 @@ async fn empty_bodies_close_the_connection() {
         }
     });
     cluster.assert_unharmed(Some(HELD)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wide_connection_keeps_the_limits_on_memory() {
+    let total = Limits { held_bytes_max: 33 << 20, ..Limits::default() };
+    // The second is over its limit only together with the windows.
+    for (limits, bodies, reason) in [(Limits::default(), 41, HELD), (total, 18, "held for all peers exceed")]
+    {
+        let mut cluster = Cluster::with(limits).await;
+        widen(&mut cluster).await;
+        for number in 0..bodies {
+            cluster.attack("a", |raw| begin_body(raw, number, 1 << 20));
+        }
+        cluster.assert_unharmed(Some(reason)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_is_no_way_around_the_rules_of_a_lane() {
+    const BATCH: &[u8] = &[5, 0];
+    let message = |len| frame(MESSAGE, &[1, 1 << 40], &vec![0; len]);
+    let cases = [
+        (true, BATCH, message(500).repeat(4), None),
+        (false, BATCH, message(1), Some("has not offered to take any")),
+        (true, BATCH, frame(BULK, &[1, 1, 1, 1], BATCH), Some("a batch contains a stub")),
+        (true, BATCH, message(1)[..10].to_vec(), Some("ended within a frame")),
+        (true, BATCH, message(10_000), Some("(0x15): a frame of 10017 bytes")),
+        (true, &[], vec![0; 2_000], Some("(0x15): a message of 2000 bytes")),
+    ];
+    for (is_wide, kind, body, reason) in cases {
+        let mut cluster = Cluster::with(Limits { message_bytes_max: 1_024, ..Limits::default() }).await;
+        if is_wide {
+            widen(&mut cluster).await;
+        }
+        cluster.attack("a", |raw| {
+            raw.lane(&frame(BULK, &[1, 0, 0, body.len() as u64], kind));
+            let stream = begin_body(raw, 0, body.len() as u64);
+            raw.quic().send_stream(stream).write(&body).expect("it is open");
+            raw.quic().send_stream(stream).finish().expect("it is open");
+        });
+        cluster.assert_unharmed(reason).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,21 +3,20 @@
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
 
 use super::delay::{Ack, DelayLimit};
 use super::observer::PathObserver;
-use crate::limits::{MTU_MAX, PACKET_THRESHOLD};
+use crate::connection::reordering::{Loss, Losses};
+use crate::limits::{MTU_MAX, PACKET_THRESHOLD, STREAM_WINDOW_BYTES};
 
 /// Creates controllers that report to an observer.
 pub(crate) struct ObservedControllerFactory {
     pub(crate) inner: Arc<dyn ControllerFactory + Send + Sync>,
     pub(crate) observer: Arc<PathObserver>,
-    /// The most that backlogs may have in flight.
-    pub(crate) flight_bytes_max: u64,
 }
 
 impl ControllerFactory for ObservedControllerFactory {
@@ -28,7 +27,9 @@ impl ControllerFactory for ObservedControllerFactory {
             inner,
             observer: self.observer.clone(),
             mtu: current_mtu,
-            flight_bytes_max: self.flight_bytes_max,
+            losses: Losses::default(),
+            largest_acked: 0,
+            largest_acked_before: 0,
             ack: None,
         };
 
@@ -42,7 +43,10 @@ struct ObservedController {
     delay: DelayLimit,
     observer: Arc<PathObserver>,
     mtu: u16,
-    flight_bytes_max: u64,
+    losses: Losses,
+    /// The highest packet number that the last acknowledgement has covered, and the one before it.
+    largest_acked: u64,
+    largest_acked_before: u64,
     /// The packets of the acknowledgement that QUIC is handling.
     ack: Option<Ack>,
 }
@@ -62,7 +66,7 @@ impl ObservedController {
         // QUIC starts a datagram only if a full one fits.
         let mtu = u64::from(self.mtu);
         let datagrams = (self.congestion_window() - 1) / mtu;
-        (datagrams * mtu - HEADERS_BYTES).min(self.flight_bytes_max)
+        (datagrams * mtu - HEADERS_BYTES).min(self.observer.flight_bytes_max.load(Relaxed))
     }
 
     fn limit(&self) -> u64 {
@@ -70,9 +74,24 @@ impl ObservedController {
     }
 
     fn publish(&self) {
+        self.observer.departures().mtu = self.mtu;
         let limit = self.limit();
         self.observer.limit.store(limit as usize, Relaxed);
         self.observer.bytes_per_ms.store(self.delay.bytes_per_ms(limit) as usize, Relaxed);
+        let outgrows_lane = limit >= LANE_FLIGHT_BYTES && self.delay.base() >= LONG_ROUND_TRIP;
+        self.observer.outgrows_lane.store(outgrows_lane, Relaxed);
+    }
+
+    /// Forgives the losses that the peer has disproved, and applies those that it has not in time.
+    fn review_losses(&mut self, now: Instant) {
+        if let Some(runs) = self.observer.take_report() {
+            self.losses.handle_report(now, &runs, &mut self.inner);
+            self.publish();
+        }
+        if self.losses.is_waiting() {
+            self.losses.apply_overdue(now, &mut self.inner);
+            self.publish();
+        }
     }
 }
 
@@ -104,9 +123,11 @@ impl Controller for ObservedController {
     ) {
         if let Some(largest) = largest_packet_num_acked {
             self.observer.acknowledged.fetch_max(largest + 1, Relaxed);
+            self.largest_acked_before = std::mem::replace(&mut self.largest_acked, largest);
         }
         self.observer.in_flight.store(in_flight as usize, Relaxed);
         self.inner.on_end_acks(now, in_flight, app_limited, largest_packet_num_acked);
+        self.review_losses(now);
 
         if let Some(ack) = self.ack.take()
             && self.delay.handle_ack(now, &ack, self.ceiling())
@@ -122,13 +143,26 @@ impl Controller for ObservedController {
         if lost_bytes > 0 {
             self.observer.lost(now);
         }
-        self.inner.on_congestion_event(now, sent, is_persistent, lost_bytes);
+
+        // Without lost bytes, a router has marked a packet (ECN).
+        if is_persistent || lost_bytes == 0 {
+            self.losses.handle_certain_congestion();
+            self.inner.on_congestion_event(now, sent, is_persistent, lost_bytes);
+        } else {
+            // QUIC does not name the packets, but it would have found earlier ones at the acknowledgement before.
+            let first = (self.largest_acked_before + 1).saturating_sub(PACKET_THRESHOLD.into());
+            let among = first..self.largest_acked;
+            let exempt = self.observer.departures().exempt_among(&among);
+            let loss = Loss { among, exempt, bytes: lost_bytes, sent, found: now };
+            self.losses.handle_loss(loss, &mut self.inner);
+        }
         self.publish();
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
         self.mtu = new_mtu;
         self.inner.on_mtu_update(new_mtu);
+        self.losses.set_mtu(new_mtu);
         self.delay.set_mtu(new_mtu);
         self.publish();
     }
@@ -150,6 +184,7 @@ impl Controller for ObservedController {
             inner: self.inner.clone_box(),
             delay: self.delay.clone(),
             observer: self.observer.clone(),
+            losses: Losses::default(),
             ack: None,
             ..*self
         })
@@ -164,6 +199,10 @@ impl Controller for ObservedController {
     }
 }
 
+/// About what a lane can have in flight, since the peer extends its window only by an eighth at a time.
+const LANE_FLIGHT_BYTES: u64 = STREAM_WINDOW_BYTES as u64 / 4 * 3;
+/// On a shorter path, a lane carries about 2 Gbit/s or more, and a large flight mostly waits for the peer's processor.
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(4);
 /// Room for the headers of the few datagrams that are written at a time while the window is small.
 const HEADERS_BYTES: u64 = 200;
 /// Congestion window of a closed connection: larger than any flight, and large enough that QUIC does not

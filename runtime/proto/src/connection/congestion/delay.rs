@@ -123,6 +123,10 @@ impl DelayLimit {
         (in_flight as f64 / round_trip.as_secs_f64() / 1_000.0) as u64
     }
 
+    pub(super) fn base(&self) -> Duration {
+        self.base
+    }
+
     pub(super) fn set_mtu(&mut self, mtu: u16) {
         self.mtu = mtu.into();
     }

@@ -48,6 +48,10 @@ impl Flight {
         unsent <= burst && self.path.in_flight.load(Relaxed) + unsent <= self.path.limit.load(Relaxed)
     }
 
+    pub(crate) fn outgrows_lane(&self) -> bool {
+        self.path.outgrows_lane()
+    }
+
     pub(crate) fn room(&self) -> Room {
         if planted!(BacklogInLanes) {
             return Room { backlogs: usize::MAX, small: usize::MAX, turn: BULK_BYTES_MIN, is_limited: false };

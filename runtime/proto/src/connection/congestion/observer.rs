@@ -1,14 +1,16 @@
-//! What the congestion controller of a connection shares with its sending half and its tail loss probe.
+//! What the congestion controller of a connection shares with the rest of the connection.
 //!
 //! QUIC owns the controller, and replaces it when the path changes. All access happens under the engine's exclusive
-//! borrow: the values are atomic only because a controller must be `Sync`.
+//! borrow: the values are atomic or locked only because a controller must be `Sync`.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::connection::reordering::{Arrivals, Departures};
 use crate::route::PathKind;
+use crate::wire::heartbeat::{PacketRun, RUNS_PER_HEARTBEAT_MAX};
 
 /// The state of a connection's path.
 #[derive(Debug)]
@@ -33,6 +35,17 @@ pub(crate) struct PathObserver {
     pub(super) bytes_per_ms: AtomicUsize,
     /// Whether signals wait because of `limit`.
     pub(super) is_limited: AtomicBool,
+    /// The most that flow control lets backlogs have in flight.
+    pub(super) flight_bytes_max: AtomicU64,
+    /// Whether the path is long, and `limit` is more than a lane can have in flight.
+    pub(super) outgrows_lane: AtomicBool,
+    /// The peer's packets.
+    arrivals: Mutex<Arrivals>,
+    /// This node's packets.
+    departures: Mutex<Departures>,
+    /// What the peer has reported of this node's packets, until the controller takes it at the next acknowledgement.
+    reported: Mutex<Vec<PacketRun>>,
+    has_report: AtomicBool,
 }
 
 impl PathObserver {
@@ -49,6 +62,47 @@ impl PathObserver {
             limit: AtomicUsize::new(0),
             bytes_per_ms: AtomicUsize::new(0),
             is_limited: AtomicBool::new(false),
+            flight_bytes_max: AtomicU64::new(0),
+            outgrows_lane: AtomicBool::new(false),
+            arrivals: Mutex::default(),
+            departures: Mutex::default(),
+            reported: Mutex::default(),
+            has_report: AtomicBool::new(false),
+        })
+    }
+
+    pub(crate) fn set_flight_bytes_max(&self, bytes: u64) {
+        self.flight_bytes_max.store(bytes, Relaxed);
+    }
+
+    #[inline]
+    pub(crate) fn outgrows_lane(&self) -> bool {
+        self.outgrows_lane.load(Relaxed)
+    }
+
+    #[inline]
+    pub(crate) fn arrivals(&self) -> MutexGuard<'_, Arrivals> {
+        lock(&self.arrivals)
+    }
+
+    #[inline]
+    pub(crate) fn departures(&self) -> MutexGuard<'_, Departures> {
+        lock(&self.departures)
+    }
+
+    /// Keeps the peer's report on late packets for the controller.
+    pub(crate) fn handle_report(&self, runs: &[PacketRun]) {
+        let mut reported = lock(&self.reported);
+        let room = REPORTED_RUNS_MAX - reported.len();
+        reported.extend(runs.iter().take(room));
+        self.has_report.store(!reported.is_empty(), Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn take_report(&self) -> Option<Vec<PacketRun>> {
+        self.has_report.load(Relaxed).then(|| {
+            self.has_report.store(false, Relaxed);
+            std::mem::take(&mut *lock(&self.reported))
         })
     }
 
@@ -63,3 +117,12 @@ impl PathObserver {
         self.lost_us.store(u64::try_from(us).unwrap_or(u64::MAX - 1) + 1, Relaxed);
     }
 }
+
+/// A panic ends the engine, so nothing reads what it has left half changed.
+#[inline]
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Further runs are dropped. An honest peer acknowledges at least as often as it reports.
+const REPORTED_RUNS_MAX: usize = 4 * RUNS_PER_HEARTBEAT_MAX;

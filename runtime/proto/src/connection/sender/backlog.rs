@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 use quinn_proto::StreamId;
 use rustc_hash::FxHashMap;
 
-use super::flow_state::{FlowState, Place, Round};
+use super::flow_state::{FlowState, Place, Round, Unfinished};
 use super::outlets::Outlets;
 use super::queue::Item;
 use crate::connection::flow::Flow;
 use crate::connection::reserve::Loan;
 use crate::constants::drawn;
-use crate::limits::FLOWS_MAX;
+use crate::limits::{BULK_BYTES_MIN, FLOWS_MAX};
 use crate::wire::frame;
 
 /// The signals of a connection that wait for their turn.
@@ -65,6 +65,11 @@ impl Backlog {
         !self.small.is_empty() || !self.turns.is_empty()
     }
 
+    /// Whether a large body waits for room.
+    pub(super) fn has_waiting_body(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Whether everything has left the queues and was written.
     pub(super) fn is_written(&self) -> bool {
         self.flows.values().all(|state| state.bytes == 0)
@@ -87,7 +92,9 @@ impl Backlog {
     pub(super) fn push(&mut self, flow: Flow, lane: usize, item: Item) {
         let flow = self.queue_of(flow);
         let state = self.flows.entry(flow).or_insert_with(|| FlowState { lane, ..FlowState::default() });
+        let lacked_batch = state.place == Place::Blocked && state.behind > 0 && state.bytes < BULK_BYTES_MIN;
         state.bytes += item.len();
+        self.may_resume |= lacked_batch && state.bytes >= BULK_BYTES_MIN;
         state.queue.push(item);
 
         // It moves on to `turns` if it turns out to have more.
@@ -120,14 +127,11 @@ impl Backlog {
     }
 
     /// Notes that the peer has a body of this flow.
-    pub(super) fn body_finished(&mut self, flow: Flow) {
+    pub(super) fn body_finished(&mut self, flow: Flow, stream: StreamId) {
         let state = self.flows.get_mut(&flow).expect("a flow stays while it has unfinished bodies");
-        state.unfinished -= 1;
-        if state.unfinished == 0 {
-            self.behind -= std::mem::take(&mut state.behind);
-            if state.place == Place::Idle {
-                self.flows.remove(&flow);
-            }
+        self.behind -= state.body_finished(stream);
+        if state.unfinished.is_empty() && state.place == Place::Idle {
+            self.flows.remove(&flow);
         }
         self.may_resume = true;
     }
@@ -254,6 +258,11 @@ impl Backlog {
         let state = self.flows.get_mut(&flow).expect("a flow stays while it has a place");
         let mut sent = 0;
         state.place = loop {
+            if round.outlets.is_batching
+                && let Flow::Ordered(from @ ..SHARED) = flow
+            {
+                state.batch_front(round, from);
+            }
             let is_blocked = state.is_blocked(flow, round.outlets, self.behind);
             match state.queue.front() {
                 None => break Place::Idle,
@@ -264,7 +273,10 @@ impl Backlog {
             }
 
             let bytes = state.send_front(round, flow, max - sent);
-            if state.unfinished > 0 && matches!(flow, Flow::Ordered(_)) {
+            if let Some(body) = state.unfinished.back_mut()
+                && matches!(flow, Flow::Ordered(_))
+            {
+                body.behind += bytes;
                 state.behind += bytes;
                 self.behind += bytes;
             }
@@ -333,7 +345,7 @@ impl Backlog {
             round.outlets.lanes.push(state.lane, numbered);
             state.bytes -= stub.len();
         }
-        state.unfinished += 1;
+        state.unfinished.push_back(Unfinished { stream: opened.stream, behind: 0 });
         state.place = Place::BehindBody;
         self.overtaken = if is_first { 0 } else { self.overtaken + len };
         Some(opened.stream)
@@ -348,7 +360,7 @@ impl Backlog {
         if state.lent > 0 && state.bytes <= state.lent / 2 {
             state.repay(&mut self.repayments);
         }
-        if state.place == Place::Idle && state.unfinished == 0 {
+        if state.place == Place::Idle && state.unfinished.is_empty() {
             self.flows.remove(&flow);
         }
     }
@@ -360,8 +372,7 @@ impl Backlog {
 
 /// The flow whose queue `flow` shares with others when there are too many. They all have the same lane.
 fn shared_flow(flow: Flow) -> Flow {
-    // No serial on the wire has this bit.
-    let shared = |serial: u64| (1 << 63) | (serial % SHARED_QUEUES);
+    let shared = |serial: u64| SHARED | (serial % SHARED_QUEUES);
     match flow {
         Flow::Ordered(serial) => Flow::Ordered(shared(serial)),
         Flow::Unordered(serial) => Flow::Unordered(shared(serial)),
@@ -370,5 +381,7 @@ fn shared_flow(flow: Flow) -> Flow {
     }
 }
 
+/// Marks the flow of a shared queue. No serial on the wire has this bit.
+const SHARED: u64 = 1 << 63;
 /// The queues of each kind that flows beyond [`FLOWS_MAX`] share. A multiple of the number of lanes.
 const SHARED_QUEUES: u64 = 256;

@@ -11,7 +11,7 @@ use quinn_proto::{Connection, Dir, StreamId};
 use rustc_hash::FxHashMap;
 
 use crate::connection::flow::Flow;
-use crate::connection::streams::{PRIORITY_BULK, STREAM_BULK, STREAM_UNORDERED};
+use crate::connection::streams::{BULK_PREFACE_BYTES, PRIORITY_BULK, STREAM_BULK, STREAM_UNORDERED};
 use crate::connection::writer::Writer;
 use crate::limits::{BULK_BYTES_MIN, BULK_IN_FLIGHT_BYTES_MAX};
 
@@ -112,7 +112,7 @@ impl Bodies {
         let _ = quic.send_stream(stream).set_priority(PRIORITY_BULK);
 
         let number = self.next_number;
-        let mut preface = BytesMut::with_capacity(17);
+        let mut preface = BytesMut::with_capacity(BULK_PREFACE_BYTES);
         if matches!(flow, Flow::Unordered(_)) {
             preface.put_u8(STREAM_UNORDERED);
         } else {

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use quinn_proto::Connection;
+use quinn_proto::{Connection, StreamId};
 
 use super::outlets::Outlets;
 use super::queue::{Item, Queue};
 use crate::connection::budget::SendBudget;
 use crate::connection::congestion::Room;
 use crate::connection::flow::Flow;
-use crate::limits::{BEHIND_BULK_BYTES_MAX, LANES, SMALL_QUEUE_BYTES};
+use crate::limits::{BEHIND_BULK_BYTES_MAX, BULK_BYTES_MIN, LANES, SMALL_QUEUE_BYTES, STREAM_WINDOW_BYTES};
 use crate::wire::{codec, frame};
 
 /// One flow that has something queued or in flight.
@@ -26,9 +26,17 @@ pub(super) struct FlowState {
     pub(super) lent: usize,
     /// Whether its sender has more, for which the reserve had no room.
     pub(super) wants_more: bool,
-    /// Its large bodies that the peer has not acknowledged.
-    pub(super) unfinished: usize,
+    /// Its large bodies that the peer has not acknowledged, oldest first.
+    pub(super) unfinished: VecDeque<Unfinished>,
     /// Bytes sent behind the first of them, which the peer may have to hold.
+    pub(super) behind: usize,
+}
+
+/// A large body in flight.
+#[derive(Debug)]
+pub(super) struct Unfinished {
+    pub(super) stream: StreamId,
+    /// Bytes that its flow has sent between it and the next unfinished body.
     pub(super) behind: usize,
 }
 
@@ -40,7 +48,7 @@ pub(super) enum Place {
     Idle,
     /// For its turn, in `small` or `turns`.
     Ready,
-    /// For flow control or for the acknowledgement of its bodies, in `blocked`.
+    /// For flow control, for a full batch or for the acknowledgement of its bodies, in `blocked`.
     Blocked,
     /// For room for a body, in `waiting`.
     Waiting,
@@ -63,13 +71,41 @@ impl FlowState {
 
     /// Whether its outlet takes no more, or the peer may have to hold enough. `all_behind` is the sum of `behind` over all flows.
     pub(super) fn is_blocked(&self, flow: Flow, outlets: &Outlets, all_behind: usize) -> bool {
-        let peer_holds_enough = self.unfinished > 0
+        let peer_holds_enough = !self.unfinished.is_empty()
             && (self.behind >= BEHIND_BULK_BYTES_MAX || all_behind >= LANES * BEHIND_BULK_BYTES_MAX);
+        // A fast sender without a backlog would otherwise fill its lane, and then stand still for a round trip.
+        let awaits_batch =
+            outlets.is_batching && self.behind >= UNBATCHED_BYTES_MAX && self.bytes < BULK_BYTES_MIN;
         match flow {
             Flow::Unordered(_) => outlets.unordered.is_blocked(),
             Flow::Datagrams(_) => false,
-            Flow::Ordered(_) | Flow::Acks => peer_holds_enough || outlets.lanes.is_blocked(self.lane),
+            Flow::Ordered(_) | Flow::Acks => {
+                peer_holds_enough || awaits_batch || outlets.lanes.is_blocked(self.lane)
+            }
         }
+    }
+
+    /// Notes that the peer has a body. Returns the bytes behind it that the peer no longer has to hold.
+    pub(super) fn body_finished(&mut self, stream: StreamId) -> usize {
+        let at = self.unfinished.iter().position(|body| body.stream == stream).expect("a body finishes once");
+        let behind = self.unfinished[at].behind;
+        self.unfinished.remove(at);
+
+        if at > 0 {
+            self.unfinished[at - 1].behind += behind;
+            return 0;
+        }
+        self.behind -= behind;
+        behind
+    }
+
+    /// Makes a batch of the frames at the front, if there are enough. They must all be of the sender `from`.
+    pub(super) fn batch_front(&mut self, round: &mut Round<'_>, from: u64) {
+        let Some(body) = self.queue.take_batch() else { return };
+        let stub = frame::batch_stub(from, body.len());
+        round.resize(0, stub.len());
+        self.bytes += stub.len();
+        self.queue.put_back(Item::Body { stub: Some(stub), body });
     }
 
     /// Repays the oldest loans, until no more is lent than is queued.
@@ -148,5 +184,7 @@ fn as_body(round: &Round<'_>, flow: Flow, frame: &Bytes) -> Option<Item> {
     Some(Item::Body { stub: Some(stub), body })
 }
 
+/// What a flow sends on its lane in a round trip, between its batches. The rest of the window is for stubs and other senders.
+const UNBATCHED_BYTES_MAX: usize = STREAM_WINDOW_BYTES as usize / 2;
 /// What a small flow may have besides [`SMALL_QUEUE_BYTES`] of bodies: the header of a frame with the longest name, and a few more.
 const HEADERS_BYTES: usize = 512;

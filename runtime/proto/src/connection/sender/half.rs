@@ -23,6 +23,7 @@ use crate::wire::{codec, frame};
 #[derive(Debug)]
 pub(crate) struct Sender {
     pub(crate) budget: Arc<SendBudget>,
+    pub(crate) peer_takes_batches: bool,
     control: Writer,
     backlog: Backlog,
     outlets: Outlets,
@@ -35,6 +36,7 @@ impl Sender {
     pub(crate) fn new(budget: Arc<SendBudget>, path: Arc<PathObserver>) -> Self {
         Self {
             budget,
+            peer_takes_batches: false,
             control: Writer::default(),
             backlog: Backlog::default(),
             outlets: Outlets::default(),
@@ -230,7 +232,7 @@ impl Sender {
     /// Handles the end of a stream that the peer has received completely.
     pub(crate) fn finished(&mut self, stream: StreamId) {
         if let Some(flow) = self.outlets.bodies.finished(stream) {
-            self.backlog.body_finished(flow);
+            self.backlog.body_finished(flow, stream);
         }
     }
 
@@ -279,11 +281,16 @@ impl Sender {
     }
 
     fn send_backlog(&mut self, quic: &mut Connection) {
+        self.outlets.is_batching = self.peer_takes_batches && self.flight.outgrows_lane();
         let room = self.flight.room();
         let sent =
             self.backlog.send(&mut Round { quic, outlets: &mut self.outlets, budget: &self.budget, room });
         self.outlets.write(quic);
-        self.flight.set_limited(room.is_limited && (self.backlog.is_ready() || sent > room.backlogs));
+
+        let fills_limit = room.is_limited && (self.backlog.is_ready() || sent > room.backlogs);
+        // The limit may have grown beyond what the peer takes. It has to learn of the queue all the same, or it would stay there.
+        let fills_peer = self.outlets.is_batching && self.backlog.has_waiting_body();
+        self.flight.set_limited(fills_limit || fills_peer);
         self.count();
     }
 

@@ -8,7 +8,8 @@
 //! window (1 MiB by default) delays the other senders on that lane by up to one round trip.
 //!
 //! A large body leaves a stub in its sender's lane and is sent on a separate stream. The peer holds that sender's later
-//! signals until the body is complete.
+//! signals until the body is complete. On a path that holds more than a lane's window, a backlog of smaller frames travels
+//! in the same way, in *batches*, if the peer takes them.
 //!
 //! | File | Job |
 //! |---|---|

@@ -13,6 +13,8 @@ pub(super) struct Outlets {
     pub(super) lanes: Lanes,
     pub(super) bodies: Bodies,
     pub(super) unordered: Unordered,
+    /// Whether backlogs leave in batches rather than on their lanes.
+    pub(super) is_batching: bool,
     /// Bytes that QUIC has taken; reset when they are counted.
     pub(super) written: usize,
     /// Bytes that have left the queue without being written; reset when they are counted.

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 
 use crate::constants::drawn;
-use crate::wire::codec;
+use crate::limits::BULK_BYTES_MIN;
+use crate::wire::{codec, frame};
 
 /// A part of a queue.
 #[derive(Debug)]
@@ -48,6 +49,7 @@ impl Queue {
     pub(super) fn signals(&self) -> u64 {
         let signals = self.items.iter().map(|item| match item {
             Item::Frames(frames) => count_frames(frames),
+            Item::Body { stub: Some(stub), body } if frame::is_batch_stub(stub) => count_frames(body),
             Item::Body { .. } | Item::Datagram(_) => 1,
         });
         signals.sum::<u64>() + count_frames(&self.tail)
@@ -106,6 +108,34 @@ impl Queue {
         frames
     }
 
+    /// Removes just enough frames from the front to make up a large body. `None` if there are too few in a row.
+    pub(super) fn take_batch(&mut self) -> Option<Bytes> {
+        if !self.begins_with_batch() {
+            return None;
+        }
+
+        let mut parts = Vec::new();
+        let mut bytes = 0;
+        while bytes < BULK_BYTES_MIN && self.front().is_some() {
+            let part = self.take_frames(BULK_BYTES_MIN - bytes);
+            bytes += part.len();
+            parts.push(part);
+        }
+        if parts.len() == 1 { parts.pop() } else { Some(parts.concat().into()) }
+    }
+
+    fn begins_with_batch(&self) -> bool {
+        let mut bytes = 0;
+        for item in &self.items {
+            let Item::Frames(frames) = item else { return false };
+            bytes += frames.len();
+            if bytes >= BULK_BYTES_MIN {
+                return true;
+            }
+        }
+        bytes + self.tail.len() >= BULK_BYTES_MIN
+    }
+
     fn close_tail(&mut self) {
         if !self.tail.is_empty() {
             // A copy, because the buffer may have grown to twice its content.
@@ -133,7 +163,6 @@ const TAIL_BYTES_MAX: usize = 16 * 1024;
 mod tests {
     use super::*;
     use crate::signal::TargetRef;
-    use crate::wire::frame;
 
     /// A frame of `len` bytes with its length, filled with `byte`.
     fn frame_of(len: usize, byte: u8) -> Bytes {

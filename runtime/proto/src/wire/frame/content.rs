@@ -53,13 +53,15 @@ pub enum BulkKind {
     MarkedRequest(Option<Reference>, Encoding),
     /// The reply to a request, with its encoding.
     MarkedReply(Reference, Encoding),
+    /// Whole frames of the sender, as they would have been on its lane.
+    Batch,
 }
 
 impl BulkKind {
-    /// The signal that the complete body makes.
+    /// The signal that the complete body makes. The receiver splits a batch into its frames instead.
     pub(crate) fn with(self, body: Bytes) -> Signal {
         match self {
-            Self::Message => Signal::Message(body),
+            Self::Message | Self::Batch => Signal::Message(body),
             Self::Request(reference) | Self::MarkedRequest(reference, _) => {
                 Signal::Request { reference, body }
             }
@@ -73,7 +75,7 @@ impl BulkKind {
     pub(crate) const fn encoding(self) -> Option<Encoding> {
         match self {
             Self::MarkedRequest(_, encoding) | Self::MarkedReply(_, encoding) => Some(encoding),
-            Self::Message | Self::Request(_) | Self::Reply(_) => None,
+            Self::Message | Self::Request(_) | Self::Reply(_) | Self::Batch => None,
         }
     }
 }

@@ -242,6 +242,7 @@ fn take_bulk_kind(data: &mut &[u8]) -> Result<BulkKind, FrameError> {
         2 => Ok(BulkKind::Reply(take_reference(data)?)),
         3 => Ok(BulkKind::MarkedRequest(non_zero(take_reference(data)?), take_encoding(data)?)),
         4 => Ok(BulkKind::MarkedReply(take_reference(data)?, take_encoding(data)?)),
+        5 => take_reference(data).map(|_| BulkKind::Batch),
         other => Err(FrameError::BulkKind(other)),
     }
 }

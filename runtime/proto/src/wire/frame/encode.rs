@@ -42,6 +42,7 @@ pub(crate) fn put_bulk(
         BulkKind::Reply(reference) => (2, reference.raw()),
         BulkKind::MarkedRequest(reference, _) => (3, reference.map_or(0, Reference::raw)),
         BulkKind::MarkedReply(reference, _) => (4, reference.raw()),
+        BulkKind::Batch => (5, 0),
     };
     if what != 0 {
         out.put_u8(what);

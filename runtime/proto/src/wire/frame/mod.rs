@@ -30,5 +30,6 @@ pub(crate) use self::encode::{
     put_request, put_signal, put_spawn, put_spawn_reply,
 };
 pub(crate) use self::queued::{
-    begins_with_ack, begins_with_stub, detach_body, first_sender, number_of, with_number,
+    batch_stub, begins_with_ack, begins_with_stub, detach_body, first_sender, is_batch_stub, number_of,
+    with_number,
 };

@@ -8,7 +8,7 @@ use super::content::{BulkKind, Frame, FrameBody};
 use super::decode::{is_bulk, read_from};
 use super::encode::put_bulk;
 use super::kind;
-use crate::signal::Signal;
+use crate::signal::{Signal, TargetRef};
 use crate::wire::codec::LENGTH_BYTES;
 use crate::wire::mark::Mark;
 use crate::wire::varint;
@@ -73,6 +73,17 @@ pub(crate) fn detach_body(frame: &Bytes) -> Option<(Bytes, Bytes)> {
     let mut stub = BytesMut::with_capacity(frame.len() - body.len() + STUB_BYTES);
     put_bulk(&mut stub, from, to, 0, body.len() as u64, bulk_kind);
     Some((stub.freeze(), body))
+}
+
+/// The stub of a batch of `len` bytes.
+pub(crate) fn batch_stub(from: u64, len: usize) -> Bytes {
+    let mut stub = BytesMut::new();
+    put_bulk(&mut stub, from, TargetRef::Serial(0), 0, len as u64, BulkKind::Batch);
+    stub.freeze()
+}
+
+pub(crate) fn is_batch_stub(stub: &Bytes) -> bool {
+    matches!(read(stub).body, FrameBody::Bulk { bulk_kind: BulkKind::Batch, .. })
 }
 
 fn read(frame: &Bytes) -> Frame<'_> {

@@ -194,6 +194,7 @@ fn the_stub_of_a_large_body_names_its_kind() {
     let reference = Reference::from_raw(70_000);
     for bulk_kind in [
         BulkKind::Message,
+        BulkKind::Batch,
         BulkKind::Request(None),
         BulkKind::Request(Some(reference)),
         BulkKind::Reply(reference),
@@ -205,8 +206,8 @@ fn the_stub_of_a_large_body_names_its_kind() {
         let body = FrameBody::Bulk { to: TargetRef::Serial(300), bulk: 2, len: 1 << 20, bulk_kind };
         assert_eq!(read(&whole(out)), Ok(Frame { from: 5, body }));
     }
-    let unknown = Bytes::from_static(&[kind::BULK, 0, 1, 0, 1, 5, 0]);
-    assert_eq!(read(&unknown), Err(FrameError::BulkKind(5)));
+    let unknown = Bytes::from_static(&[kind::BULK, 0, 1, 0, 1, 6, 0]);
+    assert_eq!(read(&unknown), Err(FrameError::BulkKind(6)));
 }
 
 #[test]

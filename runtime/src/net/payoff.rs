@@ -71,9 +71,9 @@ impl Payoff {
 
     /// Whether a loop with nothing to do looks again at once. Called once per look.
     pub(super) fn goes_on(&mut self, now: Instant) -> bool {
-        self.is_trying() && self.last.is_some_and(|last| now.saturating_duration_since(last) <= GAP_MAX)
-// A simulated clock may stand still until the loop sleeps.
-&& self.looked.replace(now) != Some(now)
+        let is_recent = self.last.is_some_and(|last| now.saturating_duration_since(last) <= GAP_MAX);
+        // A simulated clock may stand still until the loop sleeps.
+        self.is_trying() && is_recent && self.looked.replace(now) != Some(now)
     }
 
     fn end_streak(&mut self, may_spin: impl FnOnce() -> bool) {

@@ -105,10 +105,9 @@ pub struct Limits {
     pub queue_bytes_low: usize,
     /// Receive window of a stream. Default 1 MiB. With the default, a sender on a long path may use several streams.
     pub stream_window_bytes: u32,
-    /// Receive window of a connection. Default 16 MiB, of which a connection gets the second half only when a long path
-    /// needs it. Any other value applies from the start.
+    /// Receive window of a connection. Default 8 MiB, which doubles when a long path needs that. Any other value is fixed.
     pub connection_window_bytes: u32,
-    /// Unacknowledged bytes that a connection may have sent. Default 16 MiB, which is granted in halves like the receive window.
+    /// Unacknowledged bytes that a connection may have sent. Default 8 MiB, which doubles like the receive window.
     pub send_window_bytes: u64,
     /// A path with a shorter round trip is near: its senders share few lanes, which saves frames, and a lost
     /// packet delays them only for this long. A path is no longer near once its round trip has been at least
@@ -222,16 +221,16 @@ impl Limits {
             .saturating_add(LONG_ANSWERS_BYTES_MAX)
     }
 
-    /// The limits of a connection that is not wide.
-    pub(crate) fn narrow(&self) -> Self {
-        let mut narrow = self.clone();
+    /// The limits of a connection that is wide.
+    pub(crate) fn wide(&self) -> Self {
+        let mut wide = self.clone();
         if self.connection_window_bytes == WINDOW_BYTES {
-            narrow.connection_window_bytes /= 2;
+            wide.connection_window_bytes *= 2;
         }
         if self.send_window_bytes == u64::from(WINDOW_BYTES) {
-            narrow.send_window_bytes /= 2;
+            wide.send_window_bytes *= 2;
         }
-        narrow
+        wide
     }
 
     /// Whether a wide connection takes batches. They must neither bypass a window that the user has chosen, nor make the node
@@ -296,11 +295,11 @@ pub const TCP_DATAGRAM_BYTES_MAX: u16 = 16_000;
 
 /// The default window of a stream. It holds fewer full packets than the 1,024 gaps that quinn-proto allows in a stream.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
-/// The default windows of a wide connection: enough for 1 Gbit/s at a round trip of 100 ms. The receive window and reassembly
-/// together stay below 64 MiB.
-const WINDOW_BYTES: u32 = 16 * 1024 * 1024;
-/// What a wide connection counts towards [`Limits::held_bytes_max`]: the second halves of its two windows.
-pub(crate) const WIDE_BYTES: usize = WINDOW_BYTES as usize;
+/// The default windows of a connection. Doubled, they are enough for 1 Gbit/s at a round trip of 100 ms, and the receive window
+/// and reassembly together stay below 64 MiB.
+const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+/// What a wide connection counts towards [`Limits::held_bytes_max`]: the growth of its two windows.
+pub(crate) const WIDE_BYTES: usize = 2 * WINDOW_BYTES as usize;
 /// The largest batch. A batch ends with the frame that takes it to [`BULK_BYTES_MIN`].
 pub(crate) const BATCH_BYTES_MAX: usize = 2 * BULK_BYTES_MIN + FRAME_OVERHEAD_BYTES_MAX;
 

@@ -64,8 +64,10 @@ fn a_long_path_carries_what_both_ends_allow() {
     let cases = [
         (default(), default(), 12),
         (windows(20), windows(20), 15),
-        (windows(8), default(), 6),
-        (default(), windows(8), 6),
+        (windows(12), default(), 9),
+        (default(), windows(12), 9),
+        // A window that the user has set needs no widening, for which this receiver has no memory.
+        (windows(16), Limits { held_bytes_max: 31 * MIB, ..windows(16) }, 12),
         (default(), Limits { reassembly_bytes_max: 8 * MIB, ..default() }, 4),
         (default(), Limits { held_bytes_max: 31 * MIB, ..default() }, 6),
     ];

@@ -25,7 +25,6 @@ const DATAGRAM_BUFFER_BYTES: usize = 64 * 1024;
 /// The transport settings, and the observer of the congestion controller. Before the hello is accepted, the
 /// peer may open only the control stream.
 pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (TransportConfig, Arc<PathObserver>) {
-    let limits = limits.narrow();
     let mut config = TransportConfig::default();
     let mut cubic = CubicConfig::default();
     // quinn-proto's default is 12,000 bytes for every datagram size.

@@ -256,7 +256,7 @@ impl Engine {
         connection.open_by = None;
         connection
             .sender
-            .set_bodies_bytes_max(peer.bodies_bytes_max.min(self.limits.narrow().bodies_sent_bytes_max()));
+            .set_bodies_bytes_max(peer.bodies_bytes_max.min(self.limits.bodies_sent_bytes_max()));
         self.stats.connections_up += 1;
         host.event(Event::Connected {
             peer: peer.id.clone(),
@@ -391,7 +391,7 @@ impl Engine {
             node: self.me.name.to_string(),
             incarnation: self.me.incarnation.raw(),
             message_bytes_max: self.limits.message_bytes_max as u64,
-            bodies_bytes_max: self.limits.narrow().bodies_received_bytes_max(),
+            bodies_bytes_max: self.limits.bodies_received_bytes_max(),
             has_roster: self.claimant.has_roster(),
         }
     }

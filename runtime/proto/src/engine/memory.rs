@@ -71,12 +71,14 @@ impl Engine {
     #[cold]
     pub(super) fn close_largest(&mut self, now: Instant, host: &mut impl Host) {
         let live = self.connections.iter().flatten().filter(|connection| connection.phase == Phase::Live);
+        // Wide windows may stand empty, and must not get an idle peer closed in place of one that fills the memory.
+        let used =
+            |connection: &PeerConnection| connection.held_bytes.saturating_sub(connection.width.held_bytes());
         let mut sums = BTreeMap::new();
         for connection in live.clone() {
-            *sums.entry(&connection.access.principal).or_insert(0) += connection.held_bytes;
+            *sums.entry(&connection.access.principal).or_insert(0) += used(connection);
         }
-        let largest =
-            live.max_by_key(|connection| (sums[&connection.access.principal], connection.held_bytes));
+        let largest = live.max_by_key(|connection| (sums[&connection.access.principal], used(connection)));
         let Some(largest) = largest else { return };
         let (all, max, own) = (self.held_bytes, self.limits.held_bytes_max, largest.held_bytes);
         let detail =

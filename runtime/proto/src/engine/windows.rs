@@ -1,6 +1,6 @@
 //! Widens a connection whose path holds more than a lane's window.
 //!
-//! A *wide* connection has the whole of its windows, and takes batches: runs of a sender's frames that travel like large
+//! A *wide* connection has twice the default windows, and takes batches: runs of a sender's frames that travel like large
 //! bodies. The node whose backlog fills a long path widens its end and says so, and the peer follows. Each end counts the
 //! memory first, and waits while it has none to spare. QUIC cannot take back a window, so a connection stays wide.
 //!
@@ -44,7 +44,7 @@ impl Engine {
 
     #[cold]
     fn widen(&self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
-        let limits = &self.limits;
+        let limits = self.limits.wide();
         if !connection.width.is_wide {
             // The other half is left for memory that cannot be refused without closing a connection.
             let has_memory = self.held_bytes + WIDE_BYTES <= limits.held_bytes_max / 2;
@@ -66,7 +66,7 @@ impl Engine {
             connection.quic.set_send_window(limits.send_window_bytes);
             connection.observer.set_flight_bytes_max(limits.flight_bytes_max());
             connection.sender.set_bodies_bytes_max(peer.bodies_bytes_max.min(limits.bodies_sent_bytes_max()));
-            connection.sender.peer_takes_batches = peer.takes_batches;
+            connection.sender.set_peer_takes_batches(peer.takes_batches);
         }
         Ok(())
     }

@@ -28,6 +28,7 @@ pub(super) struct Bodies {
     next_number: u64,
     /// What both ends allow of large bodies at a time.
     pub(super) bytes_max: u64,
+    pub(super) peer_takes_batches: bool,
 }
 
 #[derive(Debug)]
@@ -87,7 +88,10 @@ impl Bodies {
     /// Whether the peer can hold one more body.
     pub(super) fn fits_at_peer(&self, len: usize) -> bool {
         let bytes = counted(len);
-        if self.in_flight_bytes == 0 || self.in_flight_bytes + bytes <= BULK_IN_FLIGHT_BYTES_MAX {
+        // A peer that takes batches has announced room for this much, so the exact count below is enough for it.
+        let is_within_minimum =
+            !self.peer_takes_batches && self.in_flight_bytes + bytes <= BULK_IN_FLIGHT_BYTES_MAX;
+        if self.in_flight_bytes == 0 || is_within_minimum {
             return true;
         }
         if (self.in_flight_bytes + bytes) as u64 > self.bytes_max {
@@ -182,3 +186,34 @@ fn counted(len: usize) -> usize {
 /// A body begins if it takes at most half of what the active ones leave of this. The rest of the flight is for bodies that
 /// wait for their acknowledgement.
 const ACTIVE_BYTES_MAX: usize = BULK_IN_FLIGHT_BYTES_MAX / 4 * 3;
+
+#[cfg(test)]
+mod tests {
+    use quinn_proto::Side;
+
+    use super::*;
+
+    #[test]
+    fn complete_batches_behind_a_lost_one_stay_within_what_the_peer_holds() {
+        let bytes = BULK_BYTES_MIN;
+        let lost = Body {
+            flow: Flow::Ordered(1),
+            bytes,
+            offset: 0,
+            writer: Writer::default(),
+            stage: Stage::Written,
+        };
+        let mut bodies = Bodies {
+            streams: FxHashMap::from_iter([(StreamId::new(Side::Client, Dir::Uni, 0), lost)]),
+            in_flight_bytes: bytes,
+            opened_bytes: 11 << 20,
+            bytes_max: 12 << 20,
+            peer_takes_batches: true,
+            ..Bodies::default()
+        };
+        assert!(bodies.fits_at_peer(bytes));
+
+        bodies.opened_bytes = bodies.bytes_max;
+        assert!(!bodies.fits_at_peer(bytes));
+    }
+}

@@ -23,7 +23,6 @@ use crate::wire::{codec, frame};
 #[derive(Debug)]
 pub(crate) struct Sender {
     pub(crate) budget: Arc<SendBudget>,
-    pub(crate) peer_takes_batches: bool,
     control: Writer,
     backlog: Backlog,
     outlets: Outlets,
@@ -36,7 +35,6 @@ impl Sender {
     pub(crate) fn new(budget: Arc<SendBudget>, path: Arc<PathObserver>) -> Self {
         Self {
             budget,
-            peer_takes_batches: false,
             control: Writer::default(),
             backlog: Backlog::default(),
             outlets: Outlets::default(),
@@ -55,6 +53,10 @@ impl Sender {
     /// Sets what both ends allow of large bodies at a time.
     pub(crate) fn set_bodies_bytes_max(&mut self, bytes: u64) {
         self.outlets.bodies.bytes_max = bytes;
+    }
+
+    pub(crate) fn set_peer_takes_batches(&mut self, takes_batches: bool) {
+        self.outlets.bodies.peer_takes_batches = takes_batches;
     }
 
     /// Sets the control stream.
@@ -281,7 +283,7 @@ impl Sender {
     }
 
     fn send_backlog(&mut self, quic: &mut Connection) {
-        self.outlets.is_batching = self.peer_takes_batches && self.flight.outgrows_lane();
+        self.outlets.is_batching = self.outlets.bodies.peer_takes_batches && self.flight.outgrows_lane();
         let room = self.flight.room();
         let sent =
             self.backlog.send(&mut Round { quic, outlets: &mut self.outlets, budget: &self.budget, room });

@@ -24,7 +24,7 @@ const DETECTED_BY: &[(Bug, &str, u64)] = &[
     (Bug::NothingResent, "partition/told-later", 1),
     (Bug::NamesOfTheDead, "partition/heal", 1),
     (Bug::OrderBreak, "order/eight-senders", 1),
-    (Bug::Unfenced, "order/near-and-far", 2),
+    (Bug::Unfenced, "order/lanes-change-under-load", 2),
     (Bug::Truncated, "order/large-beside-small", 1),
     (Bug::CallForgotten, "spawn/peer-lost", 1),
     (Bug::DownTwice, "monitors/once", 1),

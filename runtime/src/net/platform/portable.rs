@@ -13,7 +13,7 @@ pub(crate) fn kernel_timer() -> Option<Box<dyn Timer>> {
     None
 }
 
-/// Quotas are not known, so a node with several workers spins only if it is told to.
+/// Quotas are not known, so a node with several workers spins only if the program sets `spin`.
 pub(crate) fn has_unmetered_cores() -> bool {
     false
 }

@@ -21,7 +21,7 @@ impl Written {
     pub(super) fn read(f: &Fields<'_>) -> Self {
         let written = Self {
             method: f.text("method", "POST").map(method).or("GET".to_owned()),
-            path: f.text("path", "/carts/{key}").map(single_braces).or_default(),
+            path: f.text("path", "/carts/{{key}}").map(single_braces).or_default(),
             headers: headers(f),
             body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
             statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
@@ -74,7 +74,7 @@ pub(super) fn pieces(text: &str) -> Vec<RequestPiece> {
 
 /// Reports what looks like a placeholder, but is not one.
 pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
-    let help = "the placeholders are `{key}`, `{number}`, `{{env.NAME}}`, `{{user.NAME}}`, `{{row.NAME}}` and `{{kept.NAME}}`; \
+    let help = "the placeholders are `{{key}}`, `{{number}}`, `{{env.NAME}}`, `{{user.NAME}}`, `{{row.NAME}}` and `{{kept.NAME}}`; \
                 `{{literal.NAME}}` sends `{NAME}`";
     // A column of a spreadsheet may well have a space in its name.
     let is_malformed = |(start, _): (usize, &str)| placeholders(text).all(|(other, _)| other != start);

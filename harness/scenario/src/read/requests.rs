@@ -73,7 +73,7 @@ fn http(f: &Fields<'_>) -> HttpRequests {
         let either = json!({ "oneOf": [{ "required": ["to", "port"] }, { "required": ["url"] }] });
         f.description.borrow_mut().rules.push(either);
     } else if !["url", "sequence", "path"].iter().any(|key| f.has(key)) {
-        f.text("path", "/carts/{key}").required();
+        f.text("path", "/carts/{{key}}").required();
     }
     let url = url(f);
     let written = Written::read(f);

@@ -44,7 +44,7 @@ impl Available<'_> {
     /// Reads a request of a login or a sequence.
     pub(super) fn named_request(&self, f: &Fields<'_>) -> HttpRequest {
         f.text("name", "cart").required();
-        f.text("path", "/carts/{key}").required();
+        f.text("path", "/carts/{{key}}").required();
         let request = self.request(f, &Written::read(f));
 
         let keep = self.keep(f);

@@ -10,7 +10,7 @@ use regatta_proto::wire::control::{ControlBody, Widened};
 use super::allocator;
 use super::cluster::{Cluster, STEP, idle_process};
 use super::frames::{BULK, EXIT, MESSAGE, MONITOR, PADDING, begin_body, frame};
-use crate::protocol::world::SOON;
+use crate::protocol::world::{SOON, certified, connect};
 
 const HELD: &str = "(0x15): bodies and frames held for the peer exceed";
 
@@ -283,6 +283,30 @@ async fn above_the_total_limit_the_peer_that_holds_the_most_is_closed() {
     cluster.b.runtime().send(cluster.leader, vec![0; 100_000]).await.expect("they are connected");
     cluster.assert_unharmed(Some("held for all peers exceed the limit of 1048576")).await;
     assert_eq!(mailbox_depth(&cluster), 1);
+}
+
+#[test]
+fn empty_wide_windows_do_not_get_their_peer_closed() {
+    let limits = Limits { held_bytes_max: 33 << 20, ..Limits::default() };
+    let mut mesh = certified(1, &["a", "wide", "most", "less"], &limits);
+    (1..4).for_each(|peer| connect(&mut mesh, peer, 0));
+    mesh.run_for(SOON);
+
+    let widened = ControlBody::Widened(Widened { bodies_bytes_max: u64::MAX, takes_batches: true });
+    mesh.act(1, |_, engine, _| engine.raw("a").expect("it is connected").control(widened));
+    mesh.run_for(STEP);
+
+    // Each holds less than the 16 MiB of the windows, and only all three exceed the limit.
+    for (peer, mib) in [(2, 10), (3, 8)] {
+        mesh.act(peer, |_, engine, _| {
+            let mut raw = engine.raw("a").expect("it is connected");
+            for number in 0..mib {
+                begin_body(&mut raw, number, 1 << 20);
+            }
+        });
+        mesh.run_for(STEP);
+    }
+    assert_eq!([1, 2, 3].map(|peer| mesh.nodes[peer].downs()), [0, 1, 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,6 +20,7 @@
 //! | `spin` | whether an idle loop looks again or sleeps |
 //! | `payoff` | the same by default on several workers: whether spinning makes the traffic faster |
 //! | `spinner`, `handoff` | a thread that spins in place of the task, and how the work moves between them |
+//! | `task_thread` | starts that thread so that its code counts as a tokio task |
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
 mod budget;
@@ -37,6 +38,7 @@ mod segments;
 pub mod socket;
 mod spin;
 mod spinner;
+mod task_thread;
 mod tcp;
 mod turn;
 pub mod udp;

@@ -12,9 +12,8 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::Context;
-use std::thread::{self, JoinHandle};
 use std::time::Instant;
-use std::{io, panic};
+use std::{io, panic, thread};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -27,6 +26,7 @@ use super::payoff::Payoff;
 use super::platform::has_unmetered_cores;
 use super::socket::Socket;
 use super::spin::Spin;
+use super::task_thread::TaskThread;
 use super::turn::{Caller, LoopState};
 use crate::clock::Clock;
 
@@ -37,7 +37,7 @@ pub(super) struct Spinner {
     /// What the thread runs, until it is started.
     run: Option<Box<dyn FnOnce() + Send + Sync>>,
     /// `None` before its start, and once it has been joined.
-    thread: Option<JoinHandle<()>>,
+    thread: Option<TaskThread>,
 }
 
 impl Spinner {
@@ -70,8 +70,7 @@ impl Spinner {
     /// The system cannot start a thread.
     pub(super) fn start(&mut self) -> io::Result<()> {
         if let Some(run) = self.run.take() {
-            let builder = thread::Builder::new().name("regatta-spin".into()).stack_size(STACK_BYTES);
-            self.thread = Some(builder.spawn(run)?);
+            self.thread = Some(TaskThread::start("regatta-spin", STACK_BYTES, run)?);
         }
         Ok(())
     }
@@ -108,7 +107,7 @@ impl Spinner {
     }
 
     fn wake(&self) {
-        self.thread.iter().for_each(|thread| thread.thread().unpark());
+        self.thread.iter().for_each(TaskThread::unpark);
     }
 }
 
@@ -118,11 +117,8 @@ impl Drop for Spinner {
     fn drop(&mut self) {
         self.handoff.stop();
         self.wake();
-        if let Some(thread) =
-            self.thread.take().filter(|thread| thread.thread().id() != thread::current().id())
-        {
-            // A panic was caught there and passed to the task.
-            let _ = thread.join();
+        if let Some(thread) = self.thread.take() {
+            thread.join();
         }
     }
 }

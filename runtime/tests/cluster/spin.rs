@@ -10,6 +10,7 @@ use std::time::Duration;
 use regatta::cluster::{NodeChange, NodeEvents};
 use regatta::server::ServerOptions;
 use regatta::{ClusterNode, Context, ExitReason, Identity, Next, ReplyTo, Runtime, Server, ServerRef};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::world::{anywhere, bind, connect, run, shared};
@@ -126,6 +127,29 @@ fn a_node_can_be_shut_down_while_it_spins() {
 /// Whether this code runs on the spinning thread.
 fn is_spinning_thread() -> bool {
     std::thread::current().name() == Some("regatta-spin")
+}
+
+#[test]
+fn a_process_on_the_thread_is_in_a_task_and_uses_the_programs_runtime() {
+    run(async {
+        let (a, b, _) = two().await;
+        let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
+        let process = b.runtime().spawn(move |mut ctx| async move {
+            loop {
+                ctx.recv().await;
+                let context = (tokio::task::try_id().is_some(), Handle::current().id());
+                tell.send(is_spinning_thread().then_some(context)).expect("the test waits");
+            }
+        });
+
+        loop {
+            a.runtime().send(process.pid(), "on which thread?").await.expect("they are connected");
+            if let Some(context) = told.recv().await.expect("it runs") {
+                assert_eq!(context, (true, Handle::current().id()));
+                break;
+            }
+        }
+    });
 }
 
 /// A node with its own tokio runtime of two workers, and a process on it that blocks the spinning thread: `a`

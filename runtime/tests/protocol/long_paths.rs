@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use regatta::Limits;
+use regatta_proto::engine::EngineConfig;
 use regatta_proto::signal::TargetRef;
 use regatta_proto::testing::{Mesh, Path};
 use regatta_proto::wire::features::{Feature, Features};
@@ -153,4 +154,41 @@ fn batches_and_bodies_keep_their_order_through_a_burst_of_losses() {
     assert!(mesh.run_until(EVENTUALLY, |mesh| mesh.nodes[1].host.delivered.len() == lens.len()));
     assert!(mesh.nodes[1].messages().map(<[u8]>::len).eq(lens));
     assert!(mesh.nodes[0].engine.connections().all(|connection| connection.queued_bytes == 0));
+}
+
+#[test]
+fn a_flood_fills_a_long_path_again_soon_after_an_outage() {
+    const BYTES_PER_MS: u32 = 3_750;
+
+    // Only some of these lengths count as persistent congestion.
+    for outage_ms in (300..1_500).step_by(200) {
+        let (ca, mut mesh) = (ca(), mesh(1));
+        for (name, incarnation) in [("a", 1), ("b", 2)] {
+            let config = engine(name, incarnation, &issue(&ca, name), Limits::default());
+            mesh.add(EngineConfig { may_discover_mtu: false, ..config });
+        }
+        mesh.path = Path { latency: Duration::from_millis(50), ..Path::default() };
+        mesh.set_bandwidth(u64::from(BYTES_PER_MS) * 8_000);
+        connect(&mut mesh, 0, 1);
+
+        // The small sender goes on during the outage, so its last packets are found lost only after those of the flood.
+        let mut floods = [Flood::new(0, 4_000)];
+        let mut run_beside_small_sender = |mesh: &mut Mesh, ms: u32| {
+            for _ in 0..ms / 10 {
+                mesh.send(0, "b", |out| {
+                    out.message(2, TargetRef::Serial(9), b"small").expect("it fits");
+                });
+                flood::run(mesh, &mut floods, 10);
+            }
+        };
+        run_beside_small_sender(&mut mesh, 1_200);
+        mesh.partition(&[&[0]]);
+        run_beside_small_sender(&mut mesh, outage_ms);
+        mesh.heal();
+        run_beside_small_sender(&mut mesh, 1_500);
+
+        let [bytes_per_ms] = flood::run(&mut mesh, &mut floods, 500);
+        let share = bytes_per_ms / f64::from(BYTES_PER_MS);
+        assert!(share > 0.9, "{share} after an outage of {outage_ms} ms");
+    }
 }

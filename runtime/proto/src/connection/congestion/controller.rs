@@ -143,6 +143,9 @@ impl Controller for ObservedController {
         if lost_bytes > 0 {
             self.observer.lost(now);
         }
+        if is_persistent {
+            self.losses.handle_outage(now);
+        }
 
         // Without lost bytes, a router has marked a packet (ECN).
         if is_persistent || lost_bytes == 0 {

@@ -49,6 +49,8 @@ pub(crate) struct Losses {
     patience: Duration,
     /// Until when the path counts as one that reorders.
     reorders_until: Option<Instant>,
+    /// When QUIC last found persistent congestion.
+    outage_found: Option<Instant>,
 }
 
 struct Suspect {
@@ -60,6 +62,10 @@ struct Suspect {
 
 impl Losses {
     pub(crate) fn handle_loss(&mut self, loss: Loss, cubic: &mut Box<dyn Controller>) {
+        if Some(loss.sent) <= self.outage_found {
+            return;
+        }
+
         let now = loss.found;
         if self.reorders_until < Some(now) {
             self.patience = Duration::ZERO;
@@ -71,6 +77,15 @@ impl Losses {
     /// Notes congestion that no report can disprove. No earlier cut may be undone after that.
     pub(crate) fn handle_certain_congestion(&mut self) {
         self.applied.clear();
+    }
+
+    /// Notes persistent congestion, which answers for the loss of all earlier packets.
+    ///
+    /// QUIC often finds the last packets of an outage a moment later, when the window is at its minimum. CUBIC would take that
+    /// for the capacity of the path and skip its slow start, so a long path would stay almost empty for many seconds.
+    pub(crate) fn handle_outage(&mut self, now: Instant) {
+        self.waiting.clear();
+        self.outage_found = Some(now);
     }
 
     /// Forgives the losses whose packets have arrived. Undoes their cuts, unless a later loss still stands.

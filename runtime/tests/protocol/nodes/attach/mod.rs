@@ -2,6 +2,8 @@
 
 mod operations;
 mod processes;
+#[cfg(feature = "instrument")]
+mod reporters;
 mod status;
 mod tables;
 mod traces;

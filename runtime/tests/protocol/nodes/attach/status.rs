@@ -1,22 +1,15 @@
 //! What a node says of itself, of its peers and of its traffic.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::attach::{Dropped, GetHealth, GetStatus, ListPeers};
-use regatta::cluster::{Blocked, Feature, MemberStatus, NotReady, Report, Reporter};
+use regatta::cluster::{Feature, MemberStatus};
 use tokio::time::{Instant, sleep};
 
 use super::{all_pages, query};
-use crate::protocol::nodes::processes::{Log, idle};
 use crate::protocol::nodes::world::{addr, assert_within, calm, connect, ms, seeded};
-
-struct Meter {
-    value: u64,
-    blocked: Log<Duration>,
-}
 
 #[test]
 fn a_node_tells_its_version_addresses_features_and_certificate() {
@@ -97,41 +90,6 @@ fn the_status_counts_processes_names_signals_and_drops() {
             "address and uptime"
         );
         assert_eq!(status.names_digest, here.global_names_digest(), "the digest of names");
-    });
-}
-
-#[test]
-fn reporters_add_gauges_and_concerns_and_hear_of_a_blocked_worker() {
-    seeded(async |rng, world| {
-        let node = world.node("there");
-        let blocked = Log::default();
-        let value = rng.u64(1..=100);
-        let mut meters: Vec<_> =
-            (0..3).map(|_| Arc::new(Meter { value, blocked: blocked.clone() })).collect();
-        meters.iter().for_each(|meter| node.add_reporter(meter));
-        meters.pop();
-        let culprit = idle(node.runtime());
-        node.runtime().set_label(culprit, "culprit");
-
-        for seconds in [Some(1), Some(2), Some(9), Some(10), None] {
-            let time = seconds.map(Duration::from_secs);
-            node.simulate_blocked(time, Some(culprit));
-            let health = query(&node.attach(), GetHealth {}).await.expect("it answers");
-            let concerns = |text| health.concerns.iter().filter(|it| it.text.contains(text)).count();
-
-            assert_eq!((concerns("too high"), concerns("culprit")), (16, usize::from(seconds >= Some(2))));
-            assert_eq!(health.gauges, [("level".to_owned(), 2 * value)].into());
-            assert_eq!(
-                blocked.take(),
-                [time, time].into_iter().flatten().collect::<Vec<_>>(),
-                "what reporters are told"
-            );
-            assert_eq!(
-                node.readiness().reasons().contains(&NotReady::Blocked),
-                seconds >= Some(10),
-                "it is blocked for too long"
-            );
-        }
     });
 }
 
@@ -219,16 +177,4 @@ fn a_false_suspicion_is_counted_and_a_lost_peer_is_listed_with_the_evidence() {
             "a lost peer"
         );
     });
-}
-
-impl Reporter for Meter {
-    fn report(&self, report: &mut Report) {
-        report.gauge("level", "A gauge", &[], self.value);
-        report.counter("total", "A counter", &[], self.value);
-        (0..9).for_each(|_| report.concern("level", "too high".to_owned()));
-    }
-
-    fn on_blocked(&self, blocked: &Blocked) {
-        self.blocked.push(blocked.time);
-    }
 }

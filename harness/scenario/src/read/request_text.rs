@@ -118,7 +118,7 @@ fn method(given: String) -> String {
 
 fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
     let schema = &|| json!({ "type": "object", "additionalProperties": { "type": "string" } });
-    let headers = f.value("headers", "{ Idempotency-Key = \"{number}\" }", schema, |given| {
+    let headers = f.value("headers", "{ Idempotency-Key = \"{{number}}\" }", schema, |given| {
         let table = given.node.as_table().or_else(|| given.wrong_type("a table of texts"))?;
         let mut headers = Vec::new();
         for entry in &table.entries {

@@ -36,7 +36,7 @@ pub(super) fn by_http(f: &Fields<'_>, key: &'static str) -> Round {
 
     let has_key = given.requests().flat_map(HttpRequest::pieces).any(|piece| *piece == RequestPiece::Key);
     if f.is_right() && !has_key {
-        f.ignores("keys", "neither the path, the body nor a header has `{key}`");
+        f.ignores("keys", "neither the path, the body nor a header has `{{key}}`");
     }
     requests(f, RequestClient::Http(given))
 }
@@ -225,7 +225,8 @@ mod tests {
         for wrong in ["${key}", "{Key}", "{{Key}}", "{{web.ip}}", "{{ project }}"] {
             for key in ["path", "path = '/', body", "path = '/', headers.Id"] {
                 let help = help(&format!("{key} = '/{wrong}'"));
-                assert!(matches!(&help[..], [only] if only.contains("`{key}`")), "{key}, {wrong}: {help:?}");
+                let shows_notation = matches!(&help[..], [only] if only.contains("`{{key}}`"));
+                assert!(shows_notation, "{key}, {wrong}: {help:?}");
             }
         }
     }

@@ -171,7 +171,8 @@ fn substitute_text(
                 let problem = Problem::new(text.place(start..end), message).label("not a key of [matrix]");
                 let mut help = suggestion(name, known, "matrix keys");
                 if let placeholder @ (KEY_PLACEHOLDER | NUMBER_PLACEHOLDER) = &text.text[start + 1..end] {
-                    help = format!("in `http`, write `{placeholder}` without the `$`; otherwise, {help}");
+                    help =
+                        format!("in `http`, write `{{{placeholder}}}`, without the `$`; otherwise, {help}");
                 }
                 problems.report(problem.help(help));
                 bad = true;

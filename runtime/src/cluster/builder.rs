@@ -279,7 +279,8 @@ impl ClusterNodeBuilder {
     /// Without this setting, a node with several workers on Linux tries that thread after 64 messages with gaps
     /// of at most 300 µs. It goes on spinning only while that shortens the gaps by 10 %, and so steps back on a
     /// busy machine. It never spins on a single core, or under a CPU quota of less than all its cores. The
-    /// thread is not one of tokio's: set zero if your processes rely on `on_thread_start`.
+    /// thread is not one of tokio's: set zero if your processes rely on `on_thread_start`. The end of the tokio
+    /// runtime waits at most 5 s for a process that blocks this thread.
     ///
     /// [`NodeStats::spins`]: super::NodeStats::spins
     #[must_use]

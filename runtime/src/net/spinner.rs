@@ -12,7 +12,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::Context;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{io, panic, thread};
 
 use parking_lot::Mutex;
@@ -113,12 +113,16 @@ impl Spinner {
 
 impl Drop for Spinner {
     /// Waits for the process that the thread may be running, as the end of a tokio runtime does for its
-    /// workers.
+    /// workers, but at most for [`END_WAIT_MAX`].
     fn drop(&mut self) {
         self.handoff.stop();
         self.wake();
-        if let Some(thread) = self.thread.take() {
-            thread.join();
+        if self.thread.take().is_some_and(|thread| !thread.join(END_WAIT_MAX)) {
+            tracing::warn!(
+                waited = ?END_WAIT_MAX,
+                "a process still blocks the spinning thread, and may be cut off when the program exits: \
+                 use `spawn_blocking` for blocking work, or turn spinning off with `spin(Duration::ZERO)`"
+            );
         }
     }
 }
@@ -235,3 +239,6 @@ impl<D: Driven, S: Socket> Worker<D, S> {
 /// The thread polls processes, and tokio does not tell how much stack a program has given its workers. This is 32 times
 /// tokio's default. Only the part that is used takes memory.
 const STACK_BYTES: usize = 64 << 20;
+/// The wait for the thread holds a worker, and a runtime that ends cancels its timers and sockets only after all workers have
+/// stopped. So a process that blocks on one of those would wait for ever. Ordinary blocking calls end far sooner than this.
+const END_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -5,7 +5,8 @@
 //! which is shut down at once.
 
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 use std::{io, thread};
 
 use parking_lot::Mutex;
@@ -45,10 +46,10 @@ impl TaskThread {
         self.thread.unpark();
     }
 
-    /// Waits until the thread's work has ended, unless the thread itself calls this.
-    pub(super) fn join(self) {
-        if self.thread.id() != thread::current().id() {
-            let _ = self.running.into_inner().recv();
-        }
+    /// Waits until the thread's work has ended, unless the thread itself calls this. Returns `false` if `limit` passes first.
+    #[must_use]
+    pub(super) fn join(self, limit: Duration) -> bool {
+        self.thread.id() == thread::current().id()
+            || !matches!(self.running.into_inner().recv_timeout(limit), Err(RecvTimeoutError::Timeout))
     }
 }

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -152,13 +152,13 @@ fn a_process_on_the_thread_is_in_a_task_and_uses_the_programs_runtime() {
     });
 }
 
-/// A node with its own tokio runtime of two workers, and a process on it that blocks the spinning thread: `a`
-/// sends to the process until that thread runs it. Dropping the sender releases the process, which then sets
-/// the flag.
-async fn blocked(
+/// A node with its own tokio runtime of two workers, and a process on it that calls `block` on the spinning thread: `a`
+/// sends to the process until that thread runs it.
+async fn blocked_by(
     a: &ClusterNode,
     identity: &Identity,
-) -> (tokio::runtime::Runtime, ClusterNode, mpsc::Sender<()>, Arc<AtomicBool>) {
+    block: impl FnOnce() + Send + 'static,
+) -> (tokio::runtime::Runtime, ClusterNode) {
     let tokio = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let tokio = tokio.expect("a tokio runtime");
     let b = {
@@ -166,28 +166,39 @@ async fn blocked(
         spinning("b", identity)
     };
     connect(a, &b).await;
-    let (release, held) = mpsc::channel::<()>();
-    let held = Mutex::new(held);
-    let over = Arc::new(AtomicBool::new(false));
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let ended = over.clone();
     let blocker = b.runtime().spawn(move |mut ctx| async move {
         loop {
             ctx.recv().await;
             let blocks = is_spinning_thread();
             tell.send(blocks).expect("the test waits");
             if blocks {
-                let _over = held.into_inner().expect("nobody has panicked with it").recv();
-                return ended.store(true, Ordering::SeqCst);
+                return block();
             }
         }
     });
     loop {
         a.runtime().send(blocker.pid(), "on which thread?").await.expect("they are connected");
         if told.recv().await.expect("it runs") {
-            return (tokio, b, release, over);
+            return (tokio, b);
         }
     }
+}
+
+/// The same with a process that waits until the sender is dropped, and then sets the flag.
+async fn blocked(
+    a: &ClusterNode,
+    identity: &Identity,
+) -> (tokio::runtime::Runtime, ClusterNode, mpsc::Sender<()>, Arc<AtomicBool>) {
+    let (release, held) = mpsc::channel::<()>();
+    let over = Arc::new(AtomicBool::new(false));
+    let ended = over.clone();
+    let block = move || {
+        let _over = held.recv();
+        ended.store(true, Ordering::SeqCst);
+    };
+    let (tokio, b) = blocked_by(a, identity, block).await;
+    (tokio, b, release, over)
 }
 
 #[test]
@@ -227,6 +238,28 @@ fn the_end_of_the_tokio_runtime_waits_for_the_process_on_the_thread() {
         assert!(early.is_err(), "the runtime was gone before the process was");
         drop(release);
         assert!(ends.await.expect("no panic"), "the runtime was gone before the process was");
+    });
+}
+
+#[test]
+fn the_tokio_runtime_ends_although_the_process_on_the_thread_blocks_on_its_timer() {
+    run(async {
+        let identity = shared();
+        let a = bind("a", &identity);
+        // As a blocking wrapper around an asynchronous client does. Only the end of the runtime ends this wait.
+        let block = || {
+            let answer = tokio::time::sleep(Duration::from_secs(3_600));
+            tokio::task::block_in_place(|| Handle::current().block_on(answer));
+        };
+        let (tokio, _b) = blocked_by(&a, &identity, block).await;
+
+        // On a plain thread, because the test's own runtime would wait for a blocking task that hangs.
+        let (tell, told) = oneshot::channel();
+        std::thread::spawn(move || {
+            drop(tokio);
+            tell.send(())
+        });
+        told.await.expect("the runtime ends without a panic");
     });
 }
 

@@ -233,6 +233,14 @@ impl Limits {
         wide
     }
 
+    /// What a wide connection counts towards [`Limits::held_bytes_max`]: the growth of its two windows.
+    pub(crate) fn window_growth_bytes(&self) -> usize {
+        let wide = self.wide();
+        let receiving = wide.connection_window_bytes - self.connection_window_bytes;
+        let sending = wide.send_window_bytes - self.send_window_bytes;
+        receiving as usize + sending as usize
+    }
+
     /// Whether a wide connection takes batches. They must neither bypass a window that the user has chosen, nor make the node
     /// hold more than it has room for.
     pub(crate) fn takes_batches(&self) -> bool {
@@ -298,8 +306,6 @@ pub(crate) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 /// The default windows of a connection. Doubled, they are enough for 1 Gbit/s at a round trip of 100 ms, and the receive window
 /// and reassembly together stay below 64 MiB.
 const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
-/// What a wide connection counts towards [`Limits::held_bytes_max`]: the growth of its two windows.
-pub(crate) const WIDE_BYTES: usize = 2 * WINDOW_BYTES as usize;
 /// The largest batch. A batch ends with the frame that takes it to [`BULK_BYTES_MIN`].
 pub(crate) const BATCH_BYTES_MAX: usize = 2 * BULK_BYTES_MIN + FRAME_OVERHEAD_BYTES_MAX;
 

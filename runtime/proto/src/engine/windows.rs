@@ -10,7 +10,6 @@
 use super::connection::PeerConnection;
 use super::state::Engine;
 use crate::connection::close::CloseReason;
-use crate::limits::WIDE_BYTES;
 use crate::wire::control::{ControlBody, Widened};
 use crate::wire::features::Feature;
 
@@ -18,13 +17,15 @@ use crate::wire::features::Feature;
 #[derive(Debug, Default)]
 pub(crate) struct Width {
     is_wide: bool,
+    /// How much the windows of this end have grown. A window that the user has chosen stays as it is.
+    growth_bytes: usize,
     /// What the peer has announced, until this end is wide too and makes use of it.
     pub(super) offered: Option<Widened>,
 }
 
 impl Width {
     pub(super) fn held_bytes(&self) -> usize {
-        if self.is_wide { WIDE_BYTES } else { 0 }
+        self.growth_bytes
     }
 }
 
@@ -46,14 +47,16 @@ impl Engine {
     fn widen(&self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
         let limits = self.limits.wide();
         if !connection.width.is_wide {
+            let growth_bytes = self.limits.window_growth_bytes();
             // The other half is left for memory that cannot be refused without closing a connection.
-            let has_memory = self.held_bytes + WIDE_BYTES <= limits.held_bytes_max / 2;
+            let has_memory = self.held_bytes + growth_bytes <= limits.held_bytes_max / 2;
             let features = connection.sender.budget.peer_features();
             if !has_memory || !features.is_some_and(|features| features.contains(Feature::WideWindows)) {
                 return Ok(());
             }
 
             connection.width.is_wide = true;
+            connection.width.growth_bytes = growth_bytes;
             connection.quic.set_receive_window(limits.connection_window_bytes.into());
             connection.receiver.takes_batches = limits.takes_batches();
             connection.send_control(ControlBody::Widened(Widened {

@@ -181,6 +181,23 @@ async fn a_wide_connection_keeps_the_limits_on_memory() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn windows_that_cannot_grow_take_no_memory_on_a_wide_connection() {
+    let mut cluster = Cluster::with(Limits {
+        held_bytes_max: 33 << 20,
+        connection_window_bytes: 7 << 20,
+        send_window_bytes: 7 << 20,
+        ..Limits::default()
+    })
+    .await;
+    widen(&mut cluster).await;
+    // With the default windows, as many bodies close the connection.
+    for number in 0..18 {
+        cluster.attack("a", |raw| begin_body(raw, number, 1 << 20));
+    }
+    cluster.assert_unharmed(None).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_batch_is_no_way_around_the_rules_of_a_lane() {
     const BATCH: &[u8] = &[5, 0];
     let message = |len| frame(MESSAGE, &[1, 1 << 40], &vec![0; len]);

@@ -11,6 +11,7 @@ mod downs;
 mod entities;
 mod event;
 mod finished;
+mod frames;
 mod jepsen;
 mod linearizable;
 mod logs;

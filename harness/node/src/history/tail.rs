@@ -2,9 +2,10 @@
 //!
 //! A program that gives up reports the cause first. The errors that follow, such as `Aborting`, are the same for every cause.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use super::frames::{LEFT_OUT, own_frame};
 use super::logs::line_time;
 
 /// How many of the last lines a finding shows.
@@ -34,7 +35,8 @@ impl Tail {
         }
     }
 
-    /// The last lines, below the first error of the last burst. [`Tail::reason`] finds that error in them again.
+    /// The last lines, with the first error of the last burst and its frame. [`Tail::reason`] and [`Tail::frame`] find those
+    /// in them again.
     #[must_use]
     pub fn excerpt(&self) -> Vec<&str> {
         let lines: Vec<&str> = self.0.iter().map(|(_, line)| line.as_str()).collect();
@@ -47,11 +49,30 @@ impl Tail {
 
         // The message may go on in the next line.
         let after_cause = cause + 2;
-        if after_cause < last {
-            return [&lines[cause..after_cause], &["…"], &lines[last..]].concat();
+        let mut shown: BTreeSet<usize> = if after_cause < last {
+            (cause..after_cause).chain(last..lines.len()).collect()
+        } else {
+            let survived = (last..burst).rfind(|index| gravity(lines[*index]).is_some());
+            (survived.map_or_else(|| last.min(cause), |index| index + 1)..lines.len()).collect()
+        };
+        shown.extend(own_frame(&lines, cause).into_iter().flatten());
+
+        let mut excerpt = Vec::new();
+        for index in &shown {
+            if !excerpt.is_empty() && !shown.contains(&(index - 1)) {
+                excerpt.push(LEFT_OUT);
+            }
+            excerpt.push(lines[*index]);
         }
-        let survived = (last..burst).rfind(|index| gravity(lines[*index]).is_some());
-        lines[survived.map_or_else(|| last.min(cause), |index| index + 1)..].to_vec()
+        excerpt
+    }
+
+    /// The lines of an [excerpt](Self::excerpt) that say where the service has met its error.
+    #[must_use]
+    pub fn frame<'a>(excerpt: &'a [&'a str]) -> Option<&'a [&'a str]> {
+        let reason = Self::reason(excerpt)?;
+        let error = excerpt.iter().position(|line| !line.starts_with(' ') && line.ends_with(&reason))?;
+        Some(&excerpt[own_frame(excerpt, error)?])
     }
 
     /// The error in an [excerpt](Self::excerpt), without the time and the process id that usually precede it.

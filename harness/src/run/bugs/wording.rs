@@ -86,19 +86,13 @@ pub(super) fn last_words(status: &str, output: &[&str]) -> String {
 
 /// Where the error in a program's output was thrown. Unrelated bugs share a message such as `AssertionError`.
 pub(super) fn thrown_in(output: &[&str]) -> Option<String> {
-    let reason = Tail::reason(output)?;
-    let error = output.iter().position(|line| !line.starts_with(' ') && line.ends_with(&reason))?;
-
-    // Node.js and the JVM print the innermost frame below the error.
-    if let Some(frame) = output.get(error + 1).and_then(|line| line.trim_start().strip_prefix("at ")) {
+    let (frame, code) = Tail::frame(output)?.split_first()?;
+    if let Some(frame) = frame.trim_start().strip_prefix("at ") {
         return frame.split_once('(').map(|(function, _)| without_data(function));
     }
 
-    // Python prints it above, followed by its code if the source is in a file.
-    let frame = output[..error].iter().rposition(|line| line.starts_with("  File \""))?;
-    let (_, function) = output[frame].rsplit_once(", in ")?;
-    let code =
-        output[frame + 1..error].first().map(|code| format!(", `{}`", code.trim())).unwrap_or_default();
+    let (_, function) = frame.rsplit_once(", in ")?;
+    let code = code.first().map(|code| format!(", `{}`", code.trim())).unwrap_or_default();
     Some(function.chars().chain(code.chars()).take(CHARS_MAX).collect())
 }
 
@@ -196,6 +190,28 @@ mod tests {
         assert_eq!(last_words("exit status: 1", &log), "FATAL: no page #");
         assert_eq!(last_words("exit status: 1", &["ready", "torn record"]), "torn record");
         assert_eq!(last_words("signal: 11", &["ready"]), "");
+    }
+
+    #[test]
+    fn an_exception_from_a_library_has_the_place_of_the_service_that_called_it() {
+        let python =
+            "  File \"/usr/lib/python3.11/json/decoder.py\", line 3, in decode\n    scan()\n    ^^^^\n"
+                .repeat(3);
+        let node = "    at JSON.parse (<anonymous>)\n".repeat(3);
+        let callers = "\n    at run (node:internal/main:1:1)".repeat(9);
+        for (trace, place) in [
+            (
+                format!(
+                    "Traceback:\n  File \"/a.py\", line 1, in orders\n    load(f)\n{python}JSONDecodeError: torn"
+                ),
+                "orders, `load(f)`",
+            ),
+            (format!("Traceback:\n{python}JSONDecodeError: torn"), "decode, `scan()`"),
+            (format!("SyntaxError: torn\n{node}    at orders (/a.js:1:1){callers}"), "orders"),
+        ] {
+            let tail: Tail = trace.lines().map(|line| (Duration::ZERO, line)).collect();
+            assert_eq!(thrown_in(&tail.excerpt()).as_deref(), Some(place), "{trace}");
+        }
     }
 
     /// The reason that a finding gets from these bursts of output.

@@ -8,7 +8,7 @@ use regatta_node::history::masked;
 use regatta_text::plural;
 
 use super::tally::kind_of;
-use crate::run::{HALF_RECOVERED, RESTARTED, RunReport, USUAL_UNDER_FAULTS};
+use crate::run::{HALF_RECOVERED, MAY_LOOP, RESTARTED, RunReport, USUAL_UNDER_FAULTS};
 
 /// The most remarks that are told apart.
 const REMARKS_MAX: usize = 10_000;
@@ -101,7 +101,9 @@ impl Remarks {
             }
             let is_common =
                 runs.iter().any(|(class, runs)| *runs >= class.runs_min() && *runs == self.runs[class]);
-            (is_common || text.starts_with(HALF_RECOVERED) || text.starts_with(RESTARTED))
+            let is_sign_of_bug =
+                text.starts_with(HALF_RECOVERED) || text.starts_with(RESTARTED) || text.contains(MAY_LOOP);
+            (is_common || is_sign_of_bug)
                 .then(|| format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run")))
         });
         let more = (self.left_out > 0).then(|| format!("{} more were too many to compare", self.left_out));

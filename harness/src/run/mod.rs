@@ -35,7 +35,7 @@ pub use single::run;
 pub(crate) use verdict::EXITED;
 pub use verdict::RunReport;
 pub(crate) use verdict::{
-    Artifacts, COMMAND, HALF_RECOVERED, RESTARTED, Skip, USUAL_UNDER_FAULTS, Undone, body_checks,
+    Artifacts, COMMAND, HALF_RECOVERED, MAY_LOOP, RESTARTED, Skip, USUAL_UNDER_FAULTS, Undone, body_checks,
     finding_about,
 };
 

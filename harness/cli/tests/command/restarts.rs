@@ -79,13 +79,19 @@ fn the_calm_phase_waits_until_a_restarted_program_stays_up_or_loops() {
     let slow_loop = "sleep 3; exit 1";
     for (calm, script, code, part) in [
         ("60s", slow_loop, 1, "crashes in a loop"),
-        ("5s", slow_loop, 0, "too early to tell"),
+        ("1s", slow_loop, 1, "crashes in a loop"),
         ("60s", "echo >> n; test $(wc -l < n) = 4 && exec sleep 600; sleep 3", 0, "needed 3 restarts"),
     ] {
         let file = restarted("always", script) + &awaits("nodes[0].restarts == 1");
         folder.write("it.toml", format!("worlds = ['sim']\ncalm = '{calm}'\nsettled_for = '1s'\n{file}"));
         let ended = folder.regatta(["run", "it.toml"]);
         assert!(ended.code == Some(code) && ended.text.contains(part), "{}", ended.text);
-        assert_eq!(ended.text.contains("warning"), calm == "5s", "{}", ended.text);
+        assert!(!ended.text.contains("warning"), "{}", ended.text);
     }
+
+    // Without a calm phase, nothing waits.
+    let file = restarted("always", slow_loop) + &awaits("nodes[0].restarts == 2");
+    folder.write("it.toml", format!("worlds = ['sim']\n{file}"));
+    let ended = folder.regatta(["run", "it.toml"]);
+    assert!(ended.code == Some(0) && ended.text.contains("too early to tell"), "{}", ended.text);
 }

@@ -115,6 +115,14 @@ impl Log {
         self.entries.last()?.f.name()
     }
 
+    /// The `:key` of the last entry, or else the first half of a pair, which is the key if keys are independent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_key(&self) -> Option<&Value> {
+        let entry = self.entries.last()?;
+        entry.key.as_ref().or_else(|| entry.value.pair().map(|[key, _]| key))
+    }
+
     /// The `:value` of the last entry, if the checker takes that entry for an answer.
     #[doc(hidden)]
     #[must_use]

@@ -44,6 +44,8 @@ pub struct ClientLog {
 pub struct Operation {
     /// Jepsen's `:f`, or the variant of the input in lower case.
     pub kind: String,
+    /// The key that it reads or writes, if it names one.
+    pub key: Option<Box<str>>,
     /// When it began, since the run's start.
     pub begun_ns: u64,
     /// When it ended; `u64::MAX` while it is open.
@@ -208,12 +210,14 @@ impl Client {
     }
 
     fn invoke(&mut self, at_ns: u64, id: u64, input: &Value) {
-        let kind = if self.log.checker == JEPSEN {
-            line(input).and_then(|line| line.last_function().map(str::to_owned))
+        let (kind, key) = if self.log.checker == JEPSEN {
+            let line = line(input);
+            let kind = line.as_ref().and_then(Log::last_function).map(str::to_owned);
+            (kind, line.as_ref().and_then(Log::last_key).map(|key| key.to_string().into()))
         } else {
             // Such a client does one operation at a time, so an open one is from before a restart.
             self.cut_off(at_ns);
-            variant(input).map(str::to_lowercase)
+            (variant(input).map(str::to_lowercase), key(input).map(Box::from))
         };
         let kind = kind.filter(|kind| is_name(kind)).unwrap_or_else(|| CALL.to_owned());
 
@@ -224,6 +228,7 @@ impl Client {
         let written = argument(input).filter(|_| OVERWRITES.contains(&kind.as_str())).map(Value::to_string);
         let operation = Operation {
             kind,
+            key,
             begun_ns: at_ns,
             ended_ns: u64::MAX,
             end: End::Open,
@@ -278,6 +283,12 @@ fn variant(input: &Value) -> Option<&str> {
         Value::Object(fields) if fields.len() == 1 => fields.keys().next().map(String::as_str),
         _ => input.as_str(),
     }
+}
+
+/// The key of a `Keyed` model's input.
+fn key(input: &Value) -> Option<&str> {
+    let [key, _] = input.as_array()?.as_slice() else { return None };
+    key.as_str()
 }
 
 /// What that variant holds.

@@ -19,6 +19,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// How often the history is searched for an answer or a restart, which reads all of its events.
 const LOOK_FOR_ANSWERS_EVERY: Duration = Duration::from_secs(2);
+/// How long restarted programs are awaited beyond `calm`. The slowest loop that the default `restart_limit` allows takes about half.
+const LOOP_SHOWS_WITHIN: Duration = Duration::from_secs(120);
 
 impl ScenarioRunner {
     /// Ends all faults, and waits at most `within` for the conditions that must hold at the end, and for an answer to the clients.
@@ -52,6 +54,8 @@ impl ScenarioRunner {
         };
         // What does not hold then is a finding of its expectation.
         let _late = timeout(within, settles).await;
+        // A short `calm` must not hide a program that never comes back. If this is late too, the verdict warns.
+        let _late = timeout(LOOP_SHOWS_WITHIN, self.restarted_programs_stay_up()).await;
     }
 
     /// Waits at most `within` for the end state again. After a short `settled_for`, the cluster may still have been recovering.

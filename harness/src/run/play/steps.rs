@@ -38,9 +38,15 @@ impl ScenarioRunner {
             // These have no deadline, or their own.
             Action::Sleep(duration) => sleep(*duration).await,
             Action::Load(loads) => self.run_loads(loads).await?,
-            Action::Stop(nodes) => stop(&self.session, &self.session.targets(nodes)?, step.within).await?,
+            Action::Stop(nodes) => {
+                let nodes = self.session.targets(nodes)?;
+                stop(&self.session, &nodes, step.within).await?;
+                self.session.record_ended(index, &nodes);
+            }
             Action::Upgrade { nodes, to } => {
-                return Ok((StepOutcome::Ok, json!(upgrade(&self.session, nodes, *to, step.within).await?)));
+                let nodes = upgrade(&self.session, nodes, *to, step.within).await?;
+                self.session.record_ended(index, &nodes);
+                return Ok((StepOutcome::Ok, json!(nodes)));
             }
             Action::Await { condition, hold } => {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;

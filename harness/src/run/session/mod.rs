@@ -15,4 +15,4 @@ pub use moment::Moment;
 pub(crate) use moment::{condition_ids, explained};
 pub use options::{Breakpoint, RunOptions};
 pub(crate) use state::{Session, finding, step_at};
-pub(crate) use step::StepOutcome;
+pub(crate) use step::{StepOutcome, StepState};

@@ -220,10 +220,15 @@ impl Session {
     /// Like [`kill`](Self::kill), for the step with this index.
     pub(crate) async fn kill_in_step(&self, step: usize, node: &str) -> Result<(), NodeError> {
         self.kill(node).await?;
-        if let Some(step) = self.results.lock().steps.get_mut(step) {
-            step.killed.push(node.to_owned());
-        }
+        self.record_ended(step, &[node.to_owned()]);
         Ok(())
+    }
+
+    /// Notes that the step with this index has ended these nodes, so that the verdict can ask what has tested that.
+    pub(crate) fn record_ended(&self, step: usize, nodes: &[String]) {
+        if let Some(step) = self.results.lock().steps.get_mut(step) {
+            step.ended_nodes.extend_from_slice(nodes);
+        }
     }
 
     /// Like [`kill`](Self::kill), with another way to end the node.

@@ -9,8 +9,8 @@ pub(crate) struct StepState {
     pub(crate) outcome: StepOutcome,
     pub(crate) reply: Value,
     pub(crate) error: String,
-    /// The nodes that it has killed.
-    pub(crate) killed: Vec<String>,
+    /// The nodes that it has killed, stopped or upgraded.
+    pub(crate) ended_nodes: Vec<String>,
 }
 
 impl StepState {

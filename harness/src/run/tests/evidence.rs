@@ -334,6 +334,15 @@ fn a_crash_with_nothing_to_lose_gets_a_warning() {
 }
 
 #[test]
+fn a_stop_is_judged_like_a_restart_unless_the_node_stays_down() {
+    let stop = "{ sleep = '1s' }, { stop = { node = 'n2' } }";
+    let again = format!("{stop}, {{ start = {{ node = 'n2' }} }}, {SLEEP}");
+    warns(&clients(&["count = 9"], &again, JUDGED), "no read of `user` was answered once the fault `stop`");
+    is_clean(&clients(&[""], &again, JUDGED));
+    is_clean(&clients(&["count = 9"], stop, JUDGED));
+}
+
+#[test]
 fn writes_of_one_value_get_a_warning() {
     warns(&clients(&[""], "{ sleep = '2s' }", JUDGED).replace("user", "repeater"), "have the same value");
 }

@@ -13,6 +13,7 @@ mod further;
 mod grounds;
 mod judge;
 pub(super) mod linear;
+mod losses;
 mod rates;
 mod reach;
 mod recovery;
@@ -37,6 +38,6 @@ pub(crate) use judge::{
 pub(crate) use recovery::HALF_RECOVERED;
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
-pub(crate) use restarts::{RESTARTED, time_to_recover};
+pub(crate) use restarts::{MAY_LOOP, RESTARTED, time_to_recover};
 pub(crate) use skipped::{Skip, finding_about};
 pub(crate) use undone::Undone;

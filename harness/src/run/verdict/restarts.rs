@@ -17,6 +17,8 @@ use crate::run::session::{Session, finding};
 
 /// What the note about a program's restarts begins with.
 pub(crate) const RESTARTED: &str = "a program has needed";
+/// What the warning about an undecided loop says of its program.
+pub(crate) const MAY_LOOP: &str = "may crash in a loop";
 /// A program that has run for so long has recovered. This is the default of systemd's `StartLimitIntervalSec`.
 const RECOVERED_AFTER: Duration = Duration::from_secs(10);
 
@@ -63,7 +65,7 @@ pub(super) fn note_restarts(session: &Session) {
             && !session.has_findings()
         {
             session.warn(format!(
-                "`{}` may crash in a loop, but the run has ended too early to tell; give it more time with `calm`",
+                "`{}` {MAY_LOOP}, but the run has ended too early to tell; give it more time with `calm`",
                 name_text(&label)
             ));
         }

@@ -8,20 +8,21 @@ use regatta_node::history::{ClientLog, End, Shows};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::evidence::FaultEvidence;
 use regatta_scenario::document::{Finding, Outcome, Stretch};
-use regatta_scenario::model::{self, Action, FaultKind, NodeFault};
+use regatta_scenario::model::{self, Action, Address, FaultKind, NodeFault};
 use regatta_text::{name_text, plural};
 
 use super::RunReport;
 use super::clients::Clients;
 use super::grounds::{Gap, MISSED, has_added_faults, listed};
+use super::losses::unseen_loss;
 use super::timeline::{is_shown, timeline};
-use crate::run::session::{FaultOrigin, Session, finding};
+use crate::run::session::{FaultOrigin, Session, StepState, finding};
 use crate::world::runs_programs;
 
 /// The faults that the evidence lists. Each has a count for each client.
 const LISTED_MAX: usize = 1_000;
 
-/// The faults of a run, and the steps that kill nodes.
+/// The faults of a run, and the steps that end nodes or servers.
 pub(super) struct Strikes<'a> {
     session: &'a Session,
     clients: &'a Clients<'a>,
@@ -74,7 +75,7 @@ impl Strike {
 impl<'a> Strikes<'a> {
     pub(super) fn new(session: &'a Session, clients: &'a Clients<'a>) -> Self {
         let mut all = faults(session);
-        all.extend(kills(session));
+        all.extend(ending_steps(session));
         // A command can act on other nodes than its own.
         for strike in all.iter_mut().filter(|it| it.command.is_none()) {
             strike.empty_nodes =
@@ -148,19 +149,6 @@ impl<'a> Strikes<'a> {
         })
     }
 
-    /// Says so if the crashes were over before `checker` had anything to lose.
-    fn nothing_to_lose(&self, checker: &str) -> Option<String> {
-        let last = self.all.iter().rfind(|it| it.is_crash && it.has_reached())?;
-        let writes = self
-            .clients
-            .operations(checker)
-            .filter(|it| it.end == End::Answered && it.shows == Shows::Nothing);
-        let first = Duration::from_nanos(writes.map(|it| it.ended_ns).min()?);
-        (first > last.begun && self.clients.most_shown(checker) > Shows::Nothing).then(|| {
-            format!("no write of `{checker}` was confirmed before a crash or restart, so none could be lost; strike later")
-        })
-    }
-
     /// The names of the commands that a nemesis has tried, and that have succeeded in no strike.
     fn failed_commands(&self) -> BTreeSet<&str> {
         let succeeded: BTreeSet<_> =
@@ -206,8 +194,14 @@ impl<'a> Strikes<'a> {
         }
 
         gaps.extend(effective.iter().filter_map(|it| self.unstruck(*it)).map(Gap::Warning));
+        let crashes = self.all.iter().filter(|it| it.is_crash && it.has_reached());
+        let crashes: Vec<Duration> = crashes.map(|it| it.begun).collect();
         gaps.extend(
-            self.clients.checkers().into_iter().filter_map(|it| self.nothing_to_lose(it)).map(Gap::Warning),
+            self.clients
+                .checkers()
+                .into_iter()
+                .filter_map(|it| unseen_loss(self.clients, it, &crashes))
+                .map(Gap::Warning),
         );
         let nemeses = (0..scenario.nemeses.len()).map(FaultOrigin::Nemesis);
         gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
@@ -314,9 +308,11 @@ impl RunReport {
     }
 }
 
-/// Whether a node is outside the cluster, and has neither a process nor a load.
+/// Whether a node has no part in the service: not as a member of the cluster, and not with a process or a load.
 fn is_empty(scenario: &Scenario, node: &str) -> bool {
-    scenario.node(node).is_some_and(|it| !it.cluster)
+    // Programs make no use of the cluster, so a member without one serves nothing either.
+    let has_only_programs = scenario.programs().next().is_some() && scenario.has_only_commands();
+    scenario.node(node).is_some_and(|it| !it.cluster || has_only_programs)
         && scenario.processes.iter().all(|it| it.on != node)
         && scenario.loads.iter().all(|it| it.from != node && it.also_from.iter().all(|from| from != node))
         && !scenario.steps.iter().any(|step| matches!(&step.action, Action::Spawn(it) if it.on == node))
@@ -364,22 +360,39 @@ fn faults(session: &Session) -> Vec<Strike> {
     strikes.collect()
 }
 
-/// The steps `kill` and `restart` that have ended a node.
-fn kills(session: &Session) -> Vec<Strike> {
+/// The steps after which a service has lost what it had in memory.
+fn ending_steps(session: &Session) -> Vec<Strike> {
     let results = session.results.lock();
     let steps = session.scenario.steps.iter().zip(&results.step_starts).enumerate();
-    let killing = steps.filter(|(_, (step, _))| matches!(step.action, Action::Kill(_) | Action::Restart(_)));
-    let strikes = killing.map(|(index, (step, begun))| Strike {
+    let strikes = steps.map(|(index, (step, begun))| Strike {
         origin: FaultOrigin::Step(index),
         name: step.id.as_deref().unwrap_or(step.verb).to_owned(),
         begun: *begun,
         ended: Some(*begun),
         packets: 0,
-        nodes: results.steps[index].killed.clone(),
+        nodes: struck_nodes(session, &step.action, &results.steps[index]),
         empty_nodes: Vec::new(),
         is_crash: true,
         command: None,
         effect: Effect::Instant,
     });
     strikes.filter(Strike::has_reached).collect()
+}
+
+/// The nodes on which a step has ended the service.
+fn struck_nodes(session: &Session, action: &Action, state: &StepState) -> Vec<String> {
+    match action {
+        // A node that stays stopped has only been shut down, and no recovery is left to test.
+        Action::Stop(_) => {
+            state.ended_nodes.iter().filter(|node| session.cluster.is_running(node)).cloned().collect()
+        }
+        Action::Exit { to: Address::Label(label), .. } if state.has_succeeded() => {
+            let servers = session.scenario.programs().filter(|(_, program)| !program.prints_history);
+            servers
+                .filter(|(process, _)| process.label == *label)
+                .map(|(process, _)| process.on.clone())
+                .collect()
+        }
+        _ => state.ended_nodes.clone(),
+    }
 }

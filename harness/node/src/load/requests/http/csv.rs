@@ -13,10 +13,13 @@ pub(super) struct Record {
 }
 
 /// The records that have any text. A spreadsheet also saves rows that were only formatted.
-pub(super) fn records(text: &str) -> Result<Vec<Record>, RowsError> {
+///
+/// `is_header` says whether the fields of a first line have the names that the caller needs.
+pub(super) fn records(text: &str, is_header: impl Fn(&[&str]) -> bool) -> Result<Vec<Record>, RowsError> {
     // Exports for Excel may name their separator in a first line.
     let mut hint = text.strip_prefix("sep=").unwrap_or_default().chars();
-    let (separator, text) = hint.next().map_or_else(|| (separator(text), text), |it| (it, hint.as_str()));
+    let (separator, text) =
+        hint.next().map_or_else(|| (separator(text, is_header), text), |it| (it, hint.as_str()));
 
     let mut records = Vec::new();
     let mut record = Record { line: 1, fields: Vec::new() };
@@ -46,10 +49,15 @@ pub(super) fn records(text: &str) -> Result<Vec<Record>, RowsError> {
     if is_quoted { Err(RowsError::OpenQuote { line: record.line }) } else { Ok(records) }
 }
 
-/// The most frequent separator in the first line. Where numbers have a decimal comma, spreadsheets use a semicolon.
-fn separator(text: &str) -> char {
+/// The separator that gives the needed names, or else the most frequent one in the first line. Where numbers have a decimal
+/// comma, spreadsheets use a semicolon, and do not quote a name with commas.
+fn separator(text: &str, is_header: impl Fn(&[&str]) -> bool) -> char {
     let unquoted = text.trim_start_matches(['\r', '\n', ' ']).split('"').step_by(2).flat_map(str::chars);
     let first_line: String = unquoted.take_while(|it| !"\r\n".contains(*it)).collect();
+    let rank = |separator: &char| {
+        let names: Vec<&str> = first_line.split(*separator).collect();
+        (is_header(&names), names.len())
+    };
     // Among equals, the last one wins.
-    ['\t', ';', ','].into_iter().max_by_key(|it| first_line.matches(*it).count()).expect("there are three")
+    ['\t', ';', ','].into_iter().max_by_key(rank).expect("there are three")
 }

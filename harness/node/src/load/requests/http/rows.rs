@@ -80,7 +80,9 @@ fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError>
 }
 
 fn of_csv(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
-    let mut records = csv::records(text)?.into_iter();
+    let is_header =
+        |names: &[&str]| needed.iter().all(|needed| names.iter().any(|name| column_name(name) == *needed));
+    let mut records = csv::records(text, is_header)?.into_iter();
     let names: Vec<String> =
         records.next().ok_or(RowsError::Empty)?.fields.iter().map(|name| column_name(name)).collect();
 
@@ -134,6 +136,7 @@ mod tests {
             format!("id, Full Name\n1,{quoted}\n   \n2,007\n3").into_bytes(),
             format!("\u{feff}Full Name,id,,\r\n{quoted},1,,\r\n007,2,,\r\n,3,,\r\n,,,\r\n").into(),
             format!("\"a,b,c\";Full Name\r1,5;{quoted}\r2\";007\r3;\"\"\r").into(),
+            format!("Price, net, EUR;Full Name\n1,5;{quoted}\n2;007\n3;").into(),
             format!("sep=|\r\nid|Full Name\r\n1|{quoted}\r\n2|007\r\n3|").into(),
             unicode_text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             unicode_text.encode_utf16().flat_map(u16::to_be_bytes).collect(),

@@ -87,7 +87,11 @@ fn model_of(events: &[Event<'_>], options: &Options) -> Result<ModelName, Proble
     let Some(first) = events.first() else { return Ok(ModelName::Register) };
 
     // Several models have `:read`, and two have `:add`.
-    let is_count = |it: &Event<'_>| it.is_read() && matches!(it.value.value, Value::Integer(_));
+    let is_count = |it: &Event<'_>| match it.value.value {
+        Value::Integer(_) => it.is_read(),
+        Value::Word(word) => it.is_read() && word.parse::<f64>().is_ok(),
+        _ => false,
+    };
     match events.iter().map(|it| it.function()).find(|function| *function != "read") {
         Some("add") if options.initial != Value::Nil || events.iter().any(is_count) => Ok(ModelName::Counter),
         Some("add") => Ok(ModelName::Set),

@@ -75,10 +75,14 @@ pub(super) fn history<'a, I, O>(
                 .problem(format!("process {process} ends `{f}`, but invoked `{invoked}` in line {line}")));
         }
 
-        let reason = || entry.error.as_ref().unwrap_or(event.value.value).text();
+        // Early releases of Jepsen put the error in the place of the value.
+        let reason = || match &entry.error {
+            None if event.value == invocation.value => "the client gave no `error`".to_owned(),
+            error => error.as_ref().unwrap_or(event.value.value).text(),
+        };
         match entry.kind {
             Kind::Ok => history.answer(operation, output(event)?),
-            // Early releases of Jepsen put the error in the place of the value.
+            // For the same reason, a `:cas` with another value has had an error.
             Kind::Fail
                 if event.function() == "cas" && event.is_mismatch && event.value == invocation.value =>
             {

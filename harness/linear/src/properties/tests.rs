@@ -154,3 +154,15 @@ fn correct_services_pass_despite_overlaps_and_timeouts_also_after_an_export() {
     let transfer = (BankInput::Transfer { from: 1, to: 2, amount: 3 }, Some(Reply::Done));
     passes(&Bank::new(9), &in_turn([read(9), transfer, read(6)]));
 }
+
+#[test]
+fn a_counter_whose_read_is_a_fraction_is_not_taken_for_a_set() {
+    let text = judged("ok add 1|ok read 1.0", &Options::default());
+    assert_eq!(text, "an amount must be an integer of 64 bits");
+}
+
+#[test]
+fn the_value_of_an_operation_is_not_taken_for_its_error() {
+    let text = judged("fail write 157", &Options::default());
+    assert!(text.ends_with("the last error: the client gave no `error`"), "{text}");
+}

@@ -120,7 +120,71 @@ fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
         states.text = { command = ["sh", "-c", "echo x >>text"], contains = "broken" }
         # A probe that runs for the second time has answered once.
         states.up = { command = ["sh", "-c", "test $(wc -l <status) -gt 1 -a $(wc -l <text) -gt 1"] }"#;
-    let parts =
-        ["the probe of `typo`", "the probe of `port`", "did not run on `gone`", "`contains` is empty"];
+    let parts = [
+        "the probe of `typo`",
+        "the probe of `port`",
+        "no process or load runs on `gone`",
+        "did not run on `gone`",
+        "`contains` is empty",
+    ];
     assert_eq!(runs(file, 0, &parts)["warnings"].as_array().map(Vec::len), Some(parts.len()));
+}
+
+/// A run in `sim` of an idle server, a spare node, and a client whose key for round `$i` is `key`. It reads each write back at once.
+#[track_caller]
+fn warnings_of(key: &str, strike: &str) -> String {
+    let file = format!(
+        r#"about = "x"
+worlds = ["sim"]
+node = [{{ name = "db" }}, {{ name = "user" }}, {{ name = "spare" }}]
+step = [{{ sleep = "1s" }}, {strike}, {{ sleep = "1s" }}]
+{JUDGED}
+[[process]]
+on = "db"
+label = "server"
+command = ["sleep", "999"]
+[[process]]
+on = "user"
+history = "jepsen"
+command = ["sh", "-c", '''
+say() {{ echo "{{:process 0, :type :$1, :f :$2, :key {key}, :value $i}}"; }}
+for i in $(seq 99); do say invoke write; say ok write; say invoke read; say ok read; sleep 0.3; done''']
+"#
+    );
+    runs(&file, 0, &[])["warnings"].to_string()
+}
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn a_crash_gets_a_warning_unless_it_hits_a_program_and_a_key_is_used_on_both_sides() {
+    let crash = "{ fault = { crash = 'db', hold = '100ms' } }";
+    assert_eq!(warnings_of("1", crash), "null");
+    assert!(warnings_of("1", &crash.replace("db", "spare")).contains("no process or load runs on `spare`"));
+
+    for strike in [crash, "{ kill = { process = 'server' } }"] {
+        let warnings = warnings_of("$i", strike);
+        assert!(warnings.contains("no key of `jepsen` was written before a crash"), "{strike}: {warnings}");
+    }
+}
+
+/// A file whose only check is this command, which must print the text `contains`.
+fn audit(command: &str, contains: &str) -> String {
+    format!(
+        "about = 'x'
+        worlds = ['namespace']
+        node = [{{ name = 'n' }}]
+        expect = [{{ id = 'it', run = {{ on = 'n', command = [{command}], contains = '{contains}' }} }}]"
+    )
+}
+
+#[test]
+fn an_audit_for_a_bare_number_gets_a_warning() {
+    runs(&audit("'echo', '10'", "0"), 0, &["finds `0` in `10`"]);
+}
+
+#[test]
+fn a_failed_audit_does_not_show_a_text_from_the_environment() {
+    let run = runs(&audit("'true'", "{{env.PATH}}"), 1, &["a value from the environment"]);
+    let findings = run["findings"].to_string();
+    assert!(findings.contains("lacks") && !findings.contains("/bin"), "{findings}");
 }

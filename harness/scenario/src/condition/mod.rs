@@ -67,7 +67,7 @@ pub use intervals::Undecided;
 pub use no_value::NoValue;
 pub use observation::Observation;
 pub use reads::{OF_CONNECTIONS, OF_MAILBOXES};
-pub use response::ResponseVariable;
+pub use response::{CheckCoverage, ResponseVariable};
 pub use value::Value;
 pub use variables::{field_paths, fields};
 

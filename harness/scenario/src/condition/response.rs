@@ -4,9 +4,12 @@ use regatta_types::{Words as _, words};
 
 use super::budget::STEPS_MAX;
 use super::check::{self, Wanted};
+use super::coverage::Coverage;
+use super::datum::Datum;
 use super::evaluate::Scope;
+use super::expression::Kind;
 use super::shape::Shape;
-use super::{Condition, Observation, Value, parse};
+use super::{Condition, ConditionError, Observation, Value, parse};
 use crate::diagnostic::Problem;
 
 words! {
@@ -36,6 +39,11 @@ words! {
 }
 
 impl ResponseVariable {
+    /// Whether the server decides its value.
+    const fn is_answered(self) -> bool {
+        !matches!(self, Self::User | Self::Row | Self::Key | Self::Number)
+    }
+
     fn shape(self) -> Shape {
         match self {
             Self::Status | Self::Key | Self::Number => Shape::Number,
@@ -65,5 +73,34 @@ impl Condition {
     #[must_use]
     pub fn value(&self, observation: &Observation) -> Option<Value> {
         Scope::new(observation, STEPS_MAX).evaluate(&self.expression).ok()?.as_value()
+    }
+}
+
+/// What the evaluations of one request's `check` have tested.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct CheckCoverage(Coverage);
+
+impl CheckCoverage {
+    /// As [`Condition::evaluate`].
+    ///
+    /// # Errors
+    /// The check has no value for this response.
+    pub fn evaluate(&mut self, check: &Condition, response: &Observation) -> Result<bool, ConditionError> {
+        self.0.evaluate(check, response)
+    }
+
+    /// Why the check has tested nothing in any response, if that is so.
+    #[must_use]
+    pub fn vacuity(&self, check: &Condition) -> Option<String> {
+        if !check.words().filter_map(ResponseVariable::from_name).any(ResponseVariable::is_answered) {
+            return Some("it reads nothing of the response".to_owned());
+        }
+        if let Kind::Any(parts) = &check.expression.kind
+            && parts.iter().any(|part| matches!(part.kind, Kind::Literal(Datum::Bool(true))))
+        {
+            return Some("with `|| true`, it holds for any response".to_owned());
+        }
+        self.0.untested(&check.expression, &check.source)
     }
 }

@@ -25,7 +25,7 @@ impl Coverage {
         self.untested(&condition.expression, &condition.source)
     }
 
-    fn untested(&self, part: &Expression, source: &str) -> Option<String> {
+    pub(super) fn untested(&self, part: &Expression, source: &str) -> Option<String> {
         let within = |part| self.untested(part, source);
         let if_empty = |list: &Expression| {
             (self.seen(list) == Seen::Empty).then(|| format!("`{}` was empty", list.text(source)))

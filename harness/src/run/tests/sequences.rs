@@ -246,3 +246,23 @@ fn only_a_crash_that_names_the_sending_node_ends_the_load() {
         report.warnings
     );
 }
+
+#[test]
+fn a_check_that_has_tested_nothing_gets_a_warning() {
+    let warnings = |check: &str| {
+        let (report, _) =
+            run("", &OPEN.replace("user1", "user"), &format!("path = '/login'\ncheck = \"{check}\""));
+        assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
+        report.warnings
+    };
+    for (check, why) in [
+        ("number >= 0", "it reads nothing of the response"),
+        ("body.token == '' || true", "holds for any response"),
+        ("!has(body.items) || body.items.size() > 0", "`body.items.size() > 0` was never evaluated"),
+        ("[body.token].filter(it, it == '').all(it, it == 'a')", "was empty"),
+    ] {
+        let warnings = warnings(check);
+        assert!(matches!(&warnings[..], [only] if only.contains(why)), "{check}: {warnings:?}");
+    }
+    assert_eq!(warnings("!has(body.token) || body.token.size() > 0"), [""; 0]);
+}

@@ -40,7 +40,7 @@ pub(crate) fn judged_bodies(session: &Session) -> BTreeSet<String> {
     judged
 }
 
-/// Adds a finding for each request with a wrong body, and returns a gap for each request without an answer.
+/// Adds a finding for each request with a wrong body, and returns a gap for each request that has tested nothing.
 pub(super) fn judge(session: &Session) -> Vec<Gap> {
     let mut gaps = Vec::new();
     for load in &session.scenario.loads {
@@ -48,6 +48,12 @@ pub(super) fn judge(session: &Session) -> Vec<Gap> {
         for (name, total) in totals.iter().flatten() {
             if total.count(RequestCount::Accepted) == 0 {
                 gaps.push(unanswered(load, name));
+            } else if let Some(why) = &total.vacuity {
+                let request = shown(load, name);
+                gaps.push(Gap::Warning(format!(
+                    "the `check` of `{request}` may have tested nothing: {}",
+                    name_text(why)
+                )));
             }
             report_wrong_body(session, load, name, total);
         }

@@ -28,6 +28,7 @@ pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verd
         .or_else(|| without_state(session, &expectation.rule))
         .or_else(|| hidden_programs(&session.scenario, expectation))
         .or_else(|| empty_text(&expectation.rule).map(str::to_owned))
+        .or_else(|| bare_number(&expectation.rule))
 }
 
 impl RunReport {
@@ -68,6 +69,17 @@ fn empty_text(rule: &Rule) -> Option<&'static str> {
     };
     let advice = "`contains` is empty, so any output matches; to require no output, use `test -z`";
     run.probe.contains.as_ref()?.0.iter().all(is_empty).then_some(advice)
+}
+
+/// A command whose output need only have some digits. That accepts a count of 10 where 0 is meant.
+fn bare_number(rule: &Rule) -> Option<String> {
+    let Rule::Command { run, .. } = rule else { return None };
+    let [Piece::Text(text)] = run.probe.contains.as_ref()?.0.as_slice() else { return None };
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| {
+        format!(
+            "`contains` also finds `{text}` in `1{text}`; compare the number in the command, as with `test`"
+        )
+    })
 }
 
 /// A rule about a stretch of time that has none.

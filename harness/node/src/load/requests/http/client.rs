@@ -153,7 +153,7 @@ impl Client {
         watch: &mut Stopwatch<'_>,
         is_secret: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<(), Stop> {
-        let Planned { given, variables, total, .. } = request;
+        let Planned { given, variables, total, coverage, .. } = request;
         let reply = match timeout(self.timeout, pin!(self.exchange(request, values))).await {
             Ok(Ok(reply)) if given.accepts(reply.status) => Ok(reply),
             Ok(Ok(reply)) => Err(Stop::Status(reply.status)),
@@ -170,7 +170,7 @@ impl Client {
         }
 
         let inspection = Inspection::new(variables, &reply, values);
-        inspection.apply(given, &mut values.kept).map_err(|unmet| {
+        inspection.apply(given, coverage, &mut values.kept).map_err(|unmet| {
             let mut total = total.lock();
             total.wrong_bodies += 1;
             total.first_wrong.get_or_insert_with(|| inspection.explain(&unmet, is_secret));

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_ENCODING, SET_COOKIE};
+use parking_lot::Mutex;
 use regatta_scenario::Words;
 use regatta_scenario::condition::value::{self, Value};
-use regatta_scenario::condition::{Condition, Observation, ResponseVariable};
+use regatta_scenario::condition::{CheckCoverage, Condition, Observation, ResponseVariable};
 use regatta_scenario::model::HttpRequest;
 use regatta_text::plural;
 use serde_json::Value as Json;
@@ -57,9 +58,15 @@ impl Inspection {
     }
 
     /// Checks the response, and adds the values of the request's `keep` to `kept`.
-    pub(super) fn apply<'a>(&self, request: &'a HttpRequest, kept: &mut Value) -> Result<(), Unmet<'a>> {
+    pub(super) fn apply<'a>(
+        &self,
+        request: &'a HttpRequest,
+        coverage: &Mutex<CheckCoverage>,
+        kept: &mut Value,
+    ) -> Result<(), Unmet<'a>> {
         if let Some(expression) = &request.check {
-            match expression.evaluate(&self.variables) {
+            let holds = coverage.lock().evaluate(expression, &self.variables);
+            match holds {
                 Ok(true) => {}
                 Ok(false) => return Err(Unmet { expression, how: "is false" }),
                 Err(error) if error.is_too_costly() => {

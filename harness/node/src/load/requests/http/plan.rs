@@ -7,7 +7,7 @@ use std::path::Path;
 use parking_lot::Mutex;
 use regatta_scenario::Words;
 use regatta_scenario::condition::value::{self, Value};
-use regatta_scenario::condition::{Condition, ResponseVariable};
+use regatta_scenario::condition::{CheckCoverage, Condition, ResponseVariable};
 use regatta_scenario::document::RequestTimes;
 use regatta_scenario::model::{HttpRequest, HttpRequests, Users, ValueSource};
 use regatta_scenario::random::Random;
@@ -40,6 +40,7 @@ pub(super) struct Planned {
     /// What reports say about each of these requests, if it is probably not sent as it was meant.
     pub(super) warning: Option<String>,
     pub(super) total: Mutex<RequestTotal>,
+    pub(super) coverage: Mutex<CheckCoverage>,
 }
 
 pub(super) struct User {
@@ -118,7 +119,12 @@ impl Plan {
         let mut totals = RequestTotals::new();
         for request in self.login.iter().chain(self.sequences.iter().flatten()) {
             let name = request.given.name.as_deref().unwrap_or_default();
-            totals.entry(name.to_owned()).or_default().add(request.total.lock().clone());
+            let vacuity =
+                request.given.check.as_ref().and_then(|check| request.coverage.lock().vacuity(check));
+            totals
+                .entry(name.to_owned())
+                .or_default()
+                .add(RequestTotal { vacuity, ..request.total.lock().clone() });
         }
         totals
     }
@@ -129,6 +135,7 @@ impl Planned {
         Self {
             given: given.clone(),
             template: Template::new(given),
+            coverage: Mutex::default(),
             variables: inspect::variables(given),
             warning: given.replaced_graphql_field().map(|field| {
                 format!("`{{{field}}}` was replaced in GraphQL; for the field, write `{{ {field} }}`")

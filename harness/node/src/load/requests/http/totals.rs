@@ -18,6 +18,8 @@ pub struct RequestTotal {
     pub wrong_bodies: u64,
     /// The first of those responses.
     pub first_wrong: Option<WrongBody>,
+    /// Why the `check` has tested nothing in any accepted response, if that is so.
+    pub vacuity: Option<String>,
 }
 
 /// Why a body is wrong.
@@ -31,10 +33,15 @@ pub struct WrongBody {
 
 impl RequestTotal {
     /// The bounds that hold for a node which has ended with its counts. An `integer` of SQL can take the upper bound.
-    pub const UNKNOWN: Self = Self { sent: i32::MAX as u64, accepted: 0, wrong_bodies: 0, first_wrong: None };
+    pub const UNKNOWN: Self =
+        Self { sent: i32::MAX as u64, accepted: 0, wrong_bodies: 0, first_wrong: None, vacuity: None };
 
     /// Adds the total of another node, or of another request with this name.
     pub fn add(&mut self, other: Self) {
+        // One node that has tested something is enough.
+        if self.accepted == 0 || other.accepted > 0 && other.vacuity.is_none() {
+            self.vacuity = other.vacuity;
+        }
         self.sent = (self.sent + other.sent).min(Self::UNKNOWN.sent);
         self.accepted += other.accepted;
         self.wrong_bodies += other.wrong_bodies;

@@ -95,3 +95,20 @@ fn the_calm_phase_waits_until_a_restarted_program_stays_up_or_loops() {
     let ended = folder.regatta(["run", "it.toml"]);
     assert!(ended.code == Some(0) && ended.text.contains("too early to tell"), "{}", ended.text);
 }
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn a_search_warns_of_a_slow_loop_that_only_some_runs_have() {
+    // After a crash, the lock ends each start. The pauses are too long for the calm phase to see the whole loop.
+    let program = one_program(
+        "restart = 'on-failure'
+        restart_after = '50s'
+        command = ['sh', '-c', 'test -e lock && exit 1; touch lock; exec sleep 999']",
+    );
+    let folder = Folder::new();
+    folder.write("it.toml", format!("worlds = ['sim']\ncalm = '5s'\n{program}[[step]]\nsleep = '5s'\n"));
+
+    let text = folder.regatta(["explore", "it.toml", "--seeds", "1..13", "--no-shrink"]).text;
+    let warning = text.lines().find(|line| line.contains("may crash in a loop")).expect(&text);
+    assert!(warning.contains("of 12 passing runs") && !warning.contains("in 12 of"), "{warning}");
+}

@@ -46,6 +46,12 @@ fn a_node_is_stopped_only_when_the_one_before_is_ready() {
 }
 
 #[test]
+fn the_evidence_counts_an_upgrade_as_a_fault() {
+    let faults = simulate(1, "", &[ALL], "").evidence.expect("it has passed").faults;
+    assert!(matches!(&faults[..], [only] if only.name == "upgrade" && only.nodes.len() == 3), "{faults:?}");
+}
+
+#[test]
 fn the_seed_decides_the_order() {
     // No node gets ready in a second, and the message names the order.
     let order = |seed| failure(seed, "", &["upgrade = { node = 'all' }\nwithin = '1s'"]);

@@ -82,7 +82,7 @@ pub(super) fn history<'a, I, O>(
         };
         match entry.kind {
             Kind::Ok => history.answer(operation, output(event)?),
-            // For the same reason, a `:cas` with another value has had an error.
+            // A failed `:cas` whose value has changed reports such an error, and not a mismatch.
             Kind::Fail
                 if event.function() == "cas" && event.is_mismatch && event.value == invocation.value =>
             {

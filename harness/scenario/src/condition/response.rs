@@ -40,7 +40,7 @@ words! {
 
 impl ResponseVariable {
     /// Whether the server decides its value.
-    const fn is_answered(self) -> bool {
+    const fn is_from_server(self) -> bool {
         !matches!(self, Self::User | Self::Row | Self::Key | Self::Number)
     }
 
@@ -93,7 +93,7 @@ impl CheckCoverage {
     /// Why the check has tested nothing in any response, if that is so.
     #[must_use]
     pub fn vacuity(&self, check: &Condition) -> Option<String> {
-        if !check.words().filter_map(ResponseVariable::from_name).any(ResponseVariable::is_answered) {
+        if !check.words().filter_map(ResponseVariable::from_name).any(ResponseVariable::is_from_server) {
             return Some("it reads nothing of the response".to_owned());
         }
         if let Kind::Any(parts) = &check.expression.kind

@@ -23,6 +23,7 @@ const SINK: TargetRef<'_> = TargetRef::Serial(9);
 const SMALL: u64 = 17;
 /// The time of 64 KiB at 10 Mbit/s.
 const AT_ONCE: Duration = Duration::from_millis(50);
+const LONG_LATENCY: Duration = Duration::from_millis(40);
 
 /// How a process floods.
 #[derive(Debug, Clone, Copy)]
@@ -279,6 +280,57 @@ fn a_flood_fills_a_path_again_that_has_become_only_a_little_longer() {
     // The base rises by less than one and a half allowances.
     let share = share_at(26, 9);
     assert!(share > 0.9, "{share}");
+}
+
+/// A flood on a path of 20 Mbit/s with a round trip of 80 ms, which has settled.
+fn long_flood() -> Mesh {
+    let mut mesh = pair(20);
+    mesh.path.latency = LONG_LATENCY;
+    // Without a backlog, the connection learns of the longer path.
+    mesh.run_for(Duration::from_secs(5));
+    flood(&mut mesh, 1, Way::Ordered(64 * KIB), 256 * MIB);
+    mesh.run_for(Duration::from_secs(3));
+    mesh
+}
+
+/// What small messages take beyond [`LONG_LATENCY`] in the next `seconds`, in ascending order. Each is sent when the last has arrived.
+fn waits(mesh: &mut Mesh, seconds: u64) -> Vec<Duration> {
+    let end = mesh.elapsed() + Duration::from_secs(seconds);
+    let mut waits = Vec::new();
+    while mesh.elapsed() < end {
+        mesh.nodes[1].host.delivered.clear();
+        waits.push(delay(mesh, |out| queued(out.message(SMALL, SINK, b"small"))) - LONG_LATENCY);
+    }
+    waits.sort();
+    waits
+}
+
+#[test]
+fn a_flood_on_a_long_path_does_not_delay_small_senders_by_measuring_it_again() {
+    let waits = waits(&mut long_flood(), 90);
+    let slow = waits.iter().filter(|wait| **wait > LONG_LATENCY * 3 / 4).count();
+    assert!(waits[0] < Duration::from_millis(2), "the path never drains: {:?}", waits[0]);
+    assert!(slow <= 2, "{slow} of {}", waits.len());
+}
+
+#[test]
+fn a_small_sender_does_not_wait_for_the_flight_when_its_limit_falls() {
+    let mut mesh = long_flood();
+    // The limit shrinks, and finally drops to its floor. The path stays as empty as it is now.
+    mesh.path.latency = 2 * LONG_LATENCY;
+    mesh.run_for(8 * LONG_LATENCY);
+
+    let longest = waits(&mut mesh, 3).pop().expect("there were messages") - LONG_LATENCY;
+    assert!(longest < LONG_LATENCY / 2, "{longest:?}");
+}
+
+#[test]
+fn a_flood_does_not_overfill_a_long_path_whose_queue_was_empty_for_a_moment() {
+    let mut mesh = long_flood();
+    mesh.set_bandwidth(27_000_000);
+
+    let longest = waits(&mut mesh, 3).pop().expect("there were messages");
+    assert!(longest < LONG_LATENCY * 3 / 4, "{longest:?}");
 }
 
 #[test]

@@ -52,7 +52,8 @@ fn a_flow_keeps_its_share_beside_one_whose_packets_are_reordered() {
         mesh.share_bandwidth(Duration::from_millis(queue_ms));
         mesh.reorder(0, 10);
 
-        let shares = shares(mesh, 30, [0, 2], 4_000);
+        // Over a few seconds, a share still depends on which flow has had the last losses.
+        let shares = shares(mesh, 30, [0, 2], 12_000);
         println!("a queue of {queue_ms} ms: {shares:.2?}");
         assert!(shares.iter().all(|share| *share > 0.38));
     }

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
@@ -77,8 +77,9 @@ impl ObservedController {
         self.observer.departures().mtu = self.mtu;
         let limit = self.limit();
         self.observer.limit.store(limit as usize, Relaxed);
+        self.observer.ceiling.store(self.ceiling() as usize, Relaxed);
         self.observer.bytes_per_ms.store(self.delay.bytes_per_ms(limit) as usize, Relaxed);
-        let outgrows_lane = limit >= LANE_FLIGHT_BYTES && self.delay.base() >= LONG_ROUND_TRIP;
+        let outgrows_lane = limit >= LANE_FLIGHT_BYTES && self.delay.is_long_path();
         self.observer.outgrows_lane.store(outgrows_lane, Relaxed);
     }
 
@@ -204,8 +205,6 @@ impl Controller for ObservedController {
 
 /// About what a lane can have in flight, since the peer extends its window only by an eighth at a time.
 const LANE_FLIGHT_BYTES: u64 = STREAM_WINDOW_BYTES as u64 / 4 * 3;
-/// On a shorter path, a lane carries about 2 Gbit/s or more, and a large flight mostly waits for the peer's processor.
-const LONG_ROUND_TRIP: Duration = Duration::from_millis(4);
 /// Room for the headers of the few datagrams that are written at a time while the window is small.
 const HEADERS_BYTES: u64 = 200;
 /// Congestion window of a closed connection: larger than any flight, and large enough that QUIC does not

@@ -40,8 +40,10 @@ pub(super) struct DelayLimit {
     allowance: Duration,
     /// The highest rate of a round since the base was last measured, in bytes per second.
     capacity: f64,
-    /// Rounds without a queue that must pass before the limit doubles again.
+    /// Rounds without a queue that must pass before the limit grows again.
     wary_rounds: u32,
+    /// The limit then grows by the acknowledged bytes, halved this many times. Each further such round takes one away.
+    growth_halvings: u32,
     /// The time for which there has been a queue.
     delayed: Span,
     /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
@@ -87,6 +89,8 @@ enum Phase {
     Draining,
     /// The floor applies, and the round measures the base.
     Measuring,
+    /// The limit applies again, but the packets of the round were sent at the floor. So its rate says nothing.
+    Refilling,
 }
 
 impl DelayLimit {
@@ -100,6 +104,7 @@ impl DelayLimit {
             allowance: ALLOWANCE_MIN,
             capacity: 0.0,
             wary_rounds: 0,
+            growth_halvings: 0,
             delayed: Span::default(),
             checks: 0,
             unchecked: Span::default(),
@@ -112,7 +117,7 @@ impl DelayLimit {
     /// The bytes that backlogs may have in flight.
     pub(super) fn bytes(&self) -> u64 {
         match self.phase {
-            Phase::Steady => self.bytes.max(self.floor()),
+            Phase::Steady | Phase::Refilling => self.bytes.max(self.floor()),
             Phase::Draining | Phase::Measuring => self.floor(),
         }
     }
@@ -123,8 +128,8 @@ impl DelayLimit {
         (in_flight as f64 / round_trip.as_secs_f64() / 1_000.0) as u64
     }
 
-    pub(super) fn base(&self) -> Duration {
-        self.base
+    pub(super) fn is_long_path(&self) -> bool {
+        self.base >= LONG_ROUND_TRIP
     }
 
     pub(super) fn set_mtu(&mut self, mtu: u16) {
@@ -144,9 +149,9 @@ impl DelayLimit {
         self.round.delivered += ack.bytes;
         self.round.least = self.round.least.min(round_trip);
 
-        let may_double = ack.is_limited && self.phase == Phase::Steady && self.wary_rounds == 0;
-        if may_double && round_trip.saturating_sub(self.base) <= self.allowance / 4 {
-            self.bytes = (self.bytes() + ack.bytes).min(ceiling);
+        let may_grow = ack.is_limited && self.phase == Phase::Steady && self.wary_rounds == 0;
+        if may_grow && round_trip.saturating_sub(self.base) <= self.allowance / 4 {
+            self.bytes = (self.bytes() + (ack.bytes >> self.growth_halvings)).min(ceiling);
         }
 
         let ends_round = ack.sent >= self.round.began && now > self.round.began;
@@ -177,8 +182,9 @@ impl DelayLimit {
             Phase::Draining => Phase::Measuring,
             Phase::Measuring => {
                 self.measured(rate);
-                Phase::Steady
+                Phase::Refilling
             }
+            Phase::Refilling => Phase::Steady,
         };
 
         // On a narrow path, the floor alone makes a queue. That must not be taken for a longer path.
@@ -193,13 +199,20 @@ impl DelayLimit {
         if is_long {
             self.delayed.add(took, 1.0);
         } else if queue > self.allowance / 2 && self.is_large() {
-            self.delayed.add(took, SHORT_QUEUE_WEIGHT);
+            let is_full = rate >= self.capacity * FULL_SHARE;
+            self.delayed.add(took, if is_full { FULL_PATH_WEIGHT } else { SHORT_QUEUE_WEIGHT });
         } else {
             self.delayed = Span::default();
         }
 
-        self.wary_rounds =
-            if queue > self.allowance / 4 { WARY_ROUNDS } else { self.wary_rounds.saturating_sub(1) };
+        if queue > self.allowance / 4 {
+            self.wary_rounds = WARY_ROUNDS;
+            self.growth_halvings = if self.is_long_path() { GROWTH_HALVINGS } else { 0 };
+        } else if self.wary_rounds > 0 {
+            self.wary_rounds -= 1;
+        } else {
+            self.growth_halvings = self.growth_halvings.saturating_sub(1);
+        }
         if self.wary_rounds == 0 {
             return;
         }
@@ -277,6 +290,8 @@ impl Span {
 
 /// The allowance on a short and fast path. A queue this long keeps the receiver busy while the sender's thread does other work.
 const ALLOWANCE_MIN: Duration = Duration::from_millis(1);
+/// On a shorter path, a lane carries about 2 Gbit/s or more, and a large flight mostly waits for the peer's processor.
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(4);
 /// The limit is at least this many bytes, and this many datagrams.
 const FLOOR_BYTES: u64 = 8 * 1024;
 const FLOOR_DATAGRAMS: u64 = 2;
@@ -284,10 +299,17 @@ const FLOOR_DATAGRAMS: u64 = 2;
 const SURPLUS_UNIT_BYTES: f64 = 1_500.0;
 /// A queue that a cut has just emptied says nothing of more room.
 const WARY_ROUNDS: u32 = 3;
+/// A long path that has had a queue is probably almost full, and a doubled limit would queue for a whole round trip.
+/// So the limit first grows by a sixteenth in a round, which queues for at most a quarter of the allowance.
+const GROWTH_HALVINGS: u32 = 4;
 /// How long a queue of one and a half allowances must last before the base is measured again.
 const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
 /// How much a shorter queue counts towards that. It is probably the surplus, and otherwise costs only a part of the rate.
 const SHORT_QUEUE_WEIGHT: f32 = 0.125;
+/// How much it counts while the path is full. A longer path would have lowered the rate, unless it has also become wider.
+const FULL_PATH_WEIGHT: f32 = SHORT_QUEUE_WEIGHT / 8.0;
+/// The share of the capacity from which on the path counts as full. The highest rate of any round overstates it a little.
+const FULL_SHARE: f64 = 0.9;
 /// The limit from which on a shorter queue counts at all.
 const LARGE_BYTES: u64 = 96 * 1024;
 /// The time without a backlog over which the least round trip is taken: four heartbeats.

@@ -19,6 +19,8 @@ pub(crate) struct Flight {
     unsent: usize,
     /// The first packet after the last write.
     awaited: u64,
+    /// Bytes that were written since the flight was last below its limit.
+    overdrawn: usize,
 }
 
 /// What may be written before the next transmit, in bytes.
@@ -36,7 +38,7 @@ pub(crate) struct Room {
 
 impl Flight {
     pub(crate) fn new(path: Arc<PathObserver>) -> Self {
-        Self { path, unsent: 0, awaited: 0 }
+        Self { path, unsent: 0, awaited: 0, overdrawn: 0 }
     }
 
     /// Whether `bytes` would leave so soon that their order does not matter.
@@ -59,7 +61,7 @@ impl Flight {
 
         let limit = self.path.limit.load(Relaxed);
         let turn = self.path.bytes_per_ms.load(Relaxed).clamp(SMALL_QUEUE_BYTES, BULK_BYTES_MIN);
-        let outstanding = self.path.in_flight.load(Relaxed) + self.unsent;
+        let outstanding = self.outstanding();
 
         // Room comes back packet by packet. Filling each gap would leave most datagrams half empty.
         let least = turn.min(limit / 8).max(1);
@@ -73,10 +75,19 @@ impl Flight {
         let transmit = self.transmit_bytes(turn).saturating_sub(self.unsent);
         let backlogs = free.min(transmit);
         // A backlog may have exceeded its room by a frame of two turns.
-        let beyond =
-            (limit + 3 * turn).saturating_sub(outstanding).min((5 * turn).saturating_sub(self.unsent));
+        let margin = 3 * turn;
+        let above_limit = (limit + margin).saturating_sub(outstanding);
+        // When the limit falls, the flight takes a round trip to follow. Small senders keep their margin in that time.
+        let below_ceiling = self.path.ceiling.load(Relaxed).saturating_sub(outstanding);
+        let after_fall = margin.saturating_sub(self.overdrawn).min(below_ceiling);
+        let beyond = above_limit.max(after_fall).min((5 * turn).saturating_sub(self.unsent));
 
         Room { backlogs, small: backlogs.max(beyond), turn, is_limited: free <= transmit }
+    }
+
+    #[inline]
+    fn outstanding(&self) -> usize {
+        self.path.in_flight.load(Relaxed) + self.unsent
     }
 
     /// What backlogs may add to one transmit.
@@ -92,6 +103,8 @@ impl Flight {
     /// Notes that QUIC has taken bytes of signals.
     #[inline]
     pub(crate) fn written(&mut self, bytes: usize) {
+        let is_beyond_limit = self.outstanding() >= self.path.limit.load(Relaxed);
+        self.overdrawn = if is_beyond_limit { self.overdrawn.saturating_add(bytes) } else { 0 };
         self.unsent += bytes;
         self.awaited = self.path.sent.load(Relaxed) + 1;
     }

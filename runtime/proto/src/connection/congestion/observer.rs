@@ -31,6 +31,8 @@ pub(crate) struct PathObserver {
     pub(super) in_flight: AtomicUsize,
     /// Bytes in flight up to which backlogs are sent.
     pub(super) limit: AtomicUsize,
+    /// The most that `limit` can be, by the congestion window and flow control.
+    pub(super) ceiling: AtomicUsize,
     /// About what the path carries in a millisecond.
     pub(super) bytes_per_ms: AtomicUsize,
     /// Whether signals wait because of `limit`.
@@ -60,6 +62,7 @@ impl PathObserver {
             closed: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
             limit: AtomicUsize::new(0),
+            ceiling: AtomicUsize::new(0),
             bytes_per_ms: AtomicUsize::new(0),
             is_limited: AtomicBool::new(false),
             flight_bytes_max: AtomicU64::new(0),

@@ -207,14 +207,16 @@ impl NetworkEmulator {
         datagram: &[u8],
     ) -> PacketFate {
         let (mut copy, mut is_twice) = (PacketCopy::default(), false);
+        // Lines with a bandwidth follow each other. If all got the datagram at once, it would wait for the same queue in each.
+        let mut leaves_line = now;
         for (rule, memory) in &mut self.rules {
             if !rule.pairs.hold(from, to) {
                 continue;
             }
             let memory = memory.entry((from, to)).or_default();
-            let action = act(&rule.effect, now, datagram, memory, &mut self.random);
-            let is_lost = matches!(action, Action::Drop | Action::Flip(_))
-                && !matches!(rule.effect, Effect::Bandwidth(_));
+            let action = act(&rule.effect, leaves_line, datagram, memory, &mut self.random);
+            let is_line = matches!(rule.effect, Effect::Bandwidth(_));
+            let is_lost = matches!(action, Action::Drop | Action::Flip(_)) && !is_line;
             if is_lost && rule.key == OWN && self.lost.len() < LOST_MAX {
                 self.lost.push(LostPacket { at: now, from, to });
             }
@@ -230,6 +232,9 @@ impl NetworkEmulator {
                 Action::Delay(by) => {
                     counts.delayed += 1;
                     copy.late += by;
+                    if is_line {
+                        leaves_line += by;
+                    }
                 }
                 Action::Duplicate => {
                     counts.duplicated += 1;
@@ -423,6 +428,18 @@ mod tests {
             late(&emulator.judge(Duration::from_secs(1), 0, 1, &[0; 1_000])),
             Some(Duration::from_millis(8))
         );
+    }
+
+    #[test]
+    fn two_slow_lines_carry_what_the_slower_one_does() {
+        for bits in [[1_000_000, 2_000_000], [2_000_000, 1_000_000]] {
+            let mut emulator = emulator(&bits.map(Effect::Bandwidth));
+            for number in 1..=10 {
+                // 1,000 bytes take 8 ms on one line, and 4 ms on the other.
+                let copy = PacketCopy { late: Duration::from_millis(8 * number + 4), flipped: None };
+                assert_eq!(emulator.judge(Duration::ZERO, 0, 1, &[0; 1_000]), PacketFate::Copies(vec![copy]));
+            }
+        }
     }
 
     #[test]

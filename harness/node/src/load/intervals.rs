@@ -4,22 +4,58 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use regatta_os::allocation::uncounted;
 use regatta_scenario::document::{write_log, write_lost};
 use regatta_scenario::model::{INTERVAL_MIN, INTERVALS_MAX};
 
 /// The longest time that is recorded; longer ones count as this.
 const LONGEST_NS: u64 = 60_000_000_000;
 
+/// The times that an interval lists, before it gets a histogram. They take 2 KiB, and a histogram takes 216 KiB.
+const LISTED_MAX: usize = 256;
+
 /// A histogram of nanoseconds up to a minute, with three significant digits.
 pub(super) fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LONGEST_NS, 3).expect("the bounds are in order")
+}
+
+/// The response times of one interval, in nanoseconds. Each sender has its own, and among many senders each has few.
+#[derive(Debug, Clone)]
+enum Times {
+    Listed(Vec<u64>),
+    Counted(Histogram<u64>),
+}
+
+impl Times {
+    fn new() -> Self {
+        Self::Listed(Vec::with_capacity(LISTED_MAX))
+    }
+
+    fn record(&mut self, took_ns: u64) {
+        match self {
+            Self::Listed(list) if list.len() < LISTED_MAX => list.push(took_ns),
+            Self::Listed(_) => {
+                // The allocations of a load must not depend on how full its intervals are.
+                *self = Self::Counted(uncounted(|| merged([&*self])));
+                self.record(took_ns);
+            }
+            Self::Counted(counts) => counts.saturating_record(took_ns),
+        }
+    }
+
+    fn add(&mut self, other: &Self) {
+        match other {
+            Self::Listed(list) => list.iter().for_each(|took_ns| self.record(*took_ns)),
+            Self::Counted(_) => *self = Self::Counted(uncounted(|| merged([&*self, other]))),
+        }
+    }
 }
 
 /// A histogram of response times for each interval of a measurement.
 #[derive(Debug, Clone)]
 pub(super) struct IntervalHistograms {
     interval: Duration,
-    intervals: Vec<Histogram<u64>>,
+    intervals: Vec<Times>,
     /// Requests without a reply, by the index of the interval in which they began.
     lost: BTreeMap<usize, u64>,
 }
@@ -40,7 +76,7 @@ impl IntervalHistograms {
     /// Records a response that arrived `at` after the measurement started.
     pub(super) fn record(&mut self, at: Duration, took_ns: u64) {
         let index = self.index(at);
-        self.intervals[index].saturating_record(took_ns.max(1));
+        self.intervals[index].record(took_ns.max(1));
     }
 
     /// Records a request that began `at` after the measurement started, and got no reply.
@@ -53,7 +89,7 @@ impl IntervalHistograms {
     fn index(&mut self, at: Duration) -> usize {
         let index = (at.as_nanos() / self.interval.as_nanos()).min(u128::from(INTERVALS_MAX) - 1) as usize;
         if self.intervals.len() <= index {
-            self.intervals.resize_with(index + 1, histogram);
+            self.intervals.resize_with(index + 1, Times::new);
         }
         index
     }
@@ -61,11 +97,10 @@ impl IntervalHistograms {
     /// Adds the times of another sender.
     pub(super) fn add(&mut self, other: &Self) {
         if self.intervals.len() < other.intervals.len() {
-            self.intervals.resize_with(other.intervals.len(), histogram);
+            self.intervals.resize_with(other.intervals.len(), Times::new);
         }
         for (own, other) in self.intervals.iter_mut().zip(&other.intervals) {
-            // Both have the same bounds, so nothing can be out of range.
-            let _ = own.add(other);
+            own.add(other);
         }
         for (index, count) in &other.lost {
             *self.lost.entry(*index).or_default() += count;
@@ -96,17 +131,21 @@ impl IntervalHistograms {
 
     /// An HdrHistogram interval log whose lines are tagged with the load's id.
     pub(super) fn log(&self, id: &str) -> String {
-        let lines = (0..).zip(&self.intervals);
+        let histograms: Vec<_> = self.intervals.iter().map(|times| merged([times])).collect();
+        let lines = (0..).zip(&histograms);
         let log = write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)));
         log + &write_lost(self.lost.iter().map(|(index, count)| (self.interval * *index as u32, *count)))
     }
 }
 
-fn merged(intervals: &[Histogram<u64>]) -> Histogram<u64> {
+fn merged<'a>(intervals: impl IntoIterator<Item = &'a Times>) -> Histogram<u64> {
     let mut all = histogram();
     for interval in intervals {
-        // Both have the same bounds, so nothing can be out of range.
-        let _ = all.add(interval);
+        match interval {
+            Times::Listed(list) => list.iter().for_each(|took_ns| all.saturating_record(*took_ns)),
+            // Both have the same bounds, so nothing can be out of range.
+            Times::Counted(counts) => _ = all.add(counts),
+        }
     }
     all
 }
@@ -129,6 +168,23 @@ mod tests {
         let whole = merge(&intervals).expect("intervals");
         assert_eq!((intervals.len(), whole.len()), (3, 250));
         assert_eq!(whole, times.whole());
+    }
+
+    #[test]
+    fn a_sender_with_few_responses_has_no_histogram_and_loses_no_time() {
+        let mut expected = histogram();
+        let mut all = IntervalHistograms::new(Duration::from_secs(1));
+        for responses in [3, LISTED_MAX, 5 * LISTED_MAX, 7] {
+            let mut sender = IntervalHistograms::new(Duration::from_secs(1));
+            for took_ns in (1..).step_by(997).take(responses) {
+                sender.record(Duration::ZERO, took_ns);
+                expected.saturating_record(took_ns);
+            }
+            assert_eq!(matches!(sender.intervals[0], Times::Listed(_)), responses <= LISTED_MAX);
+
+            all.add(&sender);
+            assert_eq!(all.whole(), expected);
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ mod protocol {
     mod lanes;
     mod leaving;
     mod long_paths;
+    mod longer_path;
     mod loss;
     mod names;
     mod nodes;

@@ -10,6 +10,10 @@
 //! drains to its floor, and takes the round trip there as its new base, like BBR's `ProbeRTT`. So it never starves, and at
 //! worst behaves like CUBIC alone.
 //!
+//! A drain costs a long path much, and there a short queue is normal. But a queue of its own keeps a path full, so the rate is
+//! constant whatever the limit does. If the rate moves beside a short queue, the connection drains soon, and otherwise seldom.
+//! That does not hold beside a flood from the peer, whose queue the acknowledgements share.
+//!
 //! If that other traffic is a connection like this one, the higher base now pushes it down, and the two would outbid each
 //! other without end. So a raised base is measured again a few times, each before the other connection loses its patience.
 
@@ -46,6 +50,11 @@ pub(super) struct DelayLimit {
     growth_halvings: u32,
     /// The time for which there has been a queue.
     delayed: Span,
+    /// On a long path, the rate since the queue has appeared or the base was measured.
+    queued: Option<QueuedRate>,
+    /// On a long path, the peer's full packets until this round, and whether those of the last round were a flood.
+    received: u64,
+    peer_floods: bool,
     /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
     /// then, and each time the limit would collapse again.
     checks: u32,
@@ -65,6 +74,15 @@ struct Round {
     least: Duration,
     /// Whether a backlog waited at its start. Otherwise its rate says nothing about the path.
     is_limited: bool,
+}
+
+/// The rate beside a queue.
+#[derive(Debug, Clone, Copy)]
+struct QueuedRate {
+    /// That of the first round, in bytes per second.
+    first: f64,
+    /// The rounds in a row whose rate was another.
+    differing_rounds: u32,
 }
 
 /// Rounds in a row without a backlog.
@@ -106,8 +124,11 @@ impl DelayLimit {
             wary_rounds: 0,
             growth_halvings: 0,
             delayed: Span::default(),
+            queued: None,
+            received: 0,
+            peer_floods: false,
             checks: 0,
-            unchecked: Span::default(),
+            unchecked: DRAIN_GAP,
             lull: Lull::default(),
             round: Round::new(now, false),
             phase: Phase::Steady,
@@ -137,7 +158,15 @@ impl DelayLimit {
     }
 
     /// Learns from an acknowledgement. The limit grows no further than `ceiling`. Returns whether it may have changed.
-    pub(super) fn handle_ack(&mut self, now: Instant, ack: &Ack, ceiling: u64) -> bool {
+    ///
+    /// `received` counts the full packets that the peer has ever sent.
+    pub(super) fn handle_ack(
+        &mut self,
+        now: Instant,
+        ack: &Ack,
+        ceiling: u64,
+        received: impl FnOnce() -> u64,
+    ) -> bool {
         let mut round_trip = now.saturating_duration_since(ack.sent);
         if self.checks == 0 {
             self.base = self.base.min(round_trip);
@@ -156,6 +185,11 @@ impl DelayLimit {
 
         let ends_round = ack.sent >= self.round.began && now > self.round.began;
         if ends_round {
+            if self.is_long_path() {
+                let before = std::mem::replace(&mut self.received, received());
+                self.peer_floods =
+                    (self.received - before) * self.mtu * PEER_FLOOD_PARTS > self.round.delivered;
+            }
             self.end_round(now - self.round.began, ceiling);
             self.round = Round::new(now, ack.is_limited);
         }
@@ -174,7 +208,7 @@ impl DelayLimit {
                     self.lull = Lull::default();
                 } else {
                     self.follow_lull(took);
-                    self.delayed = Span::default();
+                    self.forget_queue();
                 }
                 let is_check_due = self.checks > 0 && self.unchecked.covers(CHECK_EVERY);
                 if is_check_due || self.delayed.covers(PATIENCE) { Phase::Draining } else { Phase::Steady }
@@ -198,11 +232,17 @@ impl DelayLimit {
         let is_long = queue > self.allowance * 3 / 2;
         if is_long {
             self.delayed.add(took, 1.0);
+        } else if queue > self.allowance / 4 && self.is_long_path() && !self.peer_floods {
+            self.delayed.add(took, FULL_PATH_WEIGHT);
+            let has_moved = self.queued.get_or_insert(QueuedRate::new(rate)).has_moved(rate);
+            if has_moved && self.unchecked.covers(DRAIN_GAP) {
+                self.delayed = PATIENCE;
+            }
         } else if queue > self.allowance / 2 && self.is_large() {
-            let is_full = rate >= self.capacity * FULL_SHARE;
-            self.delayed.add(took, if is_full { FULL_PATH_WEIGHT } else { SHORT_QUEUE_WEIGHT });
+            self.delayed.add(took, SHORT_QUEUE_WEIGHT);
+            self.queued = None;
         } else {
-            self.delayed = Span::default();
+            self.forget_queue();
         }
 
         if queue > self.allowance / 4 {
@@ -228,6 +268,11 @@ impl DelayLimit {
         self.bytes = (next.max(least) as u64).min(ceiling);
     }
 
+    fn forget_queue(&mut self) {
+        self.delayed = Span::default();
+        self.queued = None;
+    }
+
     /// Raises the base if the path has become longer while no backlog waited. The next one would crawl until its patience ends.
     fn follow_lull(&mut self, took: Duration) {
         let least = self.lull.least.unwrap_or(Duration::MAX).min(self.round.least);
@@ -245,7 +290,9 @@ impl DelayLimit {
     fn measured(&mut self, rate: f64) {
         let least = self.round.least;
         if self.delayed.covers(PATIENCE) {
-            if least > self.base + self.allowance / 2 {
+            // A quarter of the allowance already holds the limit down. But the floor alone can queue for half of a small one.
+            let parts = if self.queued.is_some() && self.allowance <= self.base / 4 { 4 } else { 2 };
+            if least > self.base + self.allowance / parts {
                 self.base = least;
                 self.checks = CHECKS;
             }
@@ -253,7 +300,7 @@ impl DelayLimit {
             if !self.is_large() {
                 self.capacity = rate;
             }
-            self.delayed = Span::default();
+            self.forget_queue();
         } else {
             self.base = self.base.min(least + ACK_DELAY_MAX);
             self.checks -= 1;
@@ -274,6 +321,19 @@ impl DelayLimit {
 impl Round {
     fn new(began: Instant, is_limited: bool) -> Self {
         Self { began, delivered: 0, least: Duration::MAX, is_limited }
+    }
+}
+
+impl QueuedRate {
+    fn new(first: f64) -> Self {
+        Self { first, differing_rounds: 0 }
+    }
+
+    /// Notes the rate of a round, and returns whether the rate has left the first for long enough.
+    fn has_moved(&mut self, rate: f64) -> bool {
+        let differs = (rate - self.first).abs() > self.first * RATE_NOISE;
+        self.differing_rounds = if differs { self.differing_rounds + 1 } else { 0 };
+        self.differing_rounds >= MOVED_ROUNDS
     }
 }
 
@@ -306,10 +366,16 @@ const GROWTH_HALVINGS: u32 = 4;
 const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
 /// How much a shorter queue counts towards that. It is probably the surplus, and otherwise costs only a part of the rate.
 const SHORT_QUEUE_WEIGHT: f32 = 0.125;
-/// How much it counts while the path is full. A longer path would have lowered the rate, unless it has also become wider.
+/// How much it counts on a long path while the rate is constant. By chance, that can happen on a longer path too.
 const FULL_PATH_WEIGHT: f32 = SHORT_QUEUE_WEIGHT / 8.0;
-/// The share of the capacity from which on the path counts as full. The highest rate of any round overstates it a little.
-const FULL_SHARE: f64 = 0.9;
+/// The share by which the rounds on a full path may differ in their rates.
+const RATE_NOISE: f64 = 0.1;
+/// The rounds in a row that must differ by more. A loss or a pause of the peer disturbs fewer.
+const MOVED_ROUNDS: u32 = 8;
+/// The least time from a drain to one for a moving rate. On a shared path, each drain moves the rates of the others.
+const DRAIN_GAP: Span = Span { rounds: 96.0, seconds: 3.2 };
+/// The peer floods if it sends more than one of so many parts of what this end sends.
+const PEER_FLOOD_PARTS: u64 = 4;
 /// The limit from which on a shorter queue counts at all.
 const LARGE_BYTES: u64 = 96 * 1024;
 /// The time without a backlog over which the least round trip is taken: four heartbeats.

@@ -39,6 +39,12 @@ impl Arrivals {
         }
     }
 
+    /// How many of the packets were nearly full.
+    #[inline]
+    pub(crate) fn full_packets(&self) -> u64 {
+        self.full_packets
+    }
+
     #[inline]
     pub(super) fn is_next(&self, number: u64) -> bool {
         self.runs.back().is_some_and(|last| last.packets.end == number)

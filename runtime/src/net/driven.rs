@@ -14,7 +14,8 @@ pub trait Driven: Send + Sync + 'static {
     /// Stores the waker that is woken when something is queued.
     fn register(&self, cx: &Context<'_>);
 
-    /// Takes datagrams from the front until about `max_signals` signals are delivered. Returns how many were.
+    /// Takes datagrams from the front until about `max_signals` signals are delivered. Returns how many were, plus the
+    /// requests to spawn.
     fn receive(&self, now: Instant, datagrams: &mut VecDeque<Received>, max_signals: usize) -> usize;
 
     /// Roughly how many frames are queued.

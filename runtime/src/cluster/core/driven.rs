@@ -51,13 +51,15 @@ impl Driven for DrivenNode {
         });
         let signals = engine.stats().signals_received - before;
         drop(engine);
+        // The engine does not count requests to spawn, but spinning pays for them as for calls.
+        let spawns = work.iter().filter(|work| matches!(work, Work::Spawn { .. })).count();
         self.defer(work);
-        signals as usize
+        signals as usize + spawns
     }
 
     fn queued(&self) -> usize {
-        // Counts connections, each with at least one frame: near enough.
-        self.0.queues.scheduled.lock().len()
+        // A connection counts as one frame, and so does what may become a frame: near enough.
+        self.0.queues.waiting()
     }
 
     fn peers(&self) -> usize {

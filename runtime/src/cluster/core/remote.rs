@@ -263,7 +263,7 @@ impl Remote for RemoteNodes {
 
     fn membership(&self, group: &Name, serial: u64, count: u32) {
         if let Ok(core) = self.core() {
-            core.membership(group, serial, count);
+            core.queues.membership(group.clone(), serial, count);
         }
     }
 
@@ -288,7 +288,7 @@ impl Remote for RemoteNodes {
     fn ending(&self, serial: u64) {
         // So the turn of the loop that sends the exits also withdraws the names, and returns the quota.
         if let Ok(core) = self.core() {
-            core.process_ended(serial);
+            core.queues.process_ended(serial);
         }
     }
 

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, RwLock};
 use regatta_proto::connection::buffers::BodyBuffers;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::Engine;
-use regatta_proto::id::{Name, NodeId, Pid};
+use regatta_proto::id::{NodeId, Pid};
 use regatta_proto::limits::TooLarge;
 
 use crate::actor::{Runtime, SendError, current};
@@ -47,7 +47,7 @@ pub(crate) struct Core {
     pub(crate) guard: Guard,
 
     pub(super) engine: Mutex<Engine>,
-    pub(super) queues: Queues,
+    pub(crate) queues: Queues,
     /// Does the engine's [`Work`]. The capabilities that it calls lie above this module.
     pub(super) worker: fn(&Self, Work),
     pub(crate) handovers: Handovers,
@@ -144,11 +144,7 @@ impl Core {
         put: impl FnOnce(&mut Outgoing) -> Result<usize, TooLarge>,
     ) -> Result<(), SendError> {
         if outbox.push(put)? {
-            self.queues.scheduled.lock().push(outbox.clone());
-            // Read after the push: a loop that is still awake then has yet to take the list.
-            if !self.queues.awake.load(Ordering::SeqCst) {
-                self.queues.waker.wake();
-            }
+            self.queues.schedule(outbox.clone());
         }
         Ok(())
     }
@@ -160,18 +156,6 @@ impl Core {
         put: impl FnOnce(&mut Outgoing) -> Result<usize, TooLarge>,
     ) -> Result<(), SendError> {
         self.push(outbox, |outgoing| put(outgoing).inspect(|bytes| outbox.budget.add_answer(*bytes)))
-    }
-
-    /// Notes the end of a tracked process.
-    pub(crate) fn process_ended(&self, serial: u64) {
-        self.queues.ended.lock().push(serial);
-        self.wake();
-    }
-
-    /// Notes how often a local process is a member of a group from now on.
-    pub(crate) fn membership(&self, group: &Name, serial: u64, count: u32) {
-        self.queues.memberships.lock().push((group.clone(), serial, count));
-        self.wake();
     }
 
     /// Wakes the loop.

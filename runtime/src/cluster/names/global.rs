@@ -170,7 +170,7 @@ impl Core {
         }
         // If the process has ended by now, that may have been handled before there was a claim to withdraw.
         if !self.runtime.is_alive(pid) {
-            self.process_ended(pid.serial());
+            self.queues.process_ended(pid.serial());
             return Err(RegisterGlobalError::NoProc);
         }
         Ok(())

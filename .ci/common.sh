@@ -10,6 +10,11 @@ root=$PWD
 # would then test a build that no user gets.
 export CARGO_INCREMENTAL=0
 
+# rustc allocates with jemalloc. With huge pages that it keeps, it needs 5 to 10 % less time in a virtual machine.
+[ "$(uname)" != Linux ] || export MALLOC_CONF=thp:always,metadata_thp:always,dirty_decay_ms:-1
+# Many tests panic on purpose, and each of them would read the debug information of its whole program.
+unset RUST_BACKTRACE
+
 # Runs Cargo with the packages and features of scripts/test. With any others, it would compile much of the workspace again.
 workspace() {
     verb=$1
@@ -49,6 +54,8 @@ enter_own_cluster() {
 enter_programs() {
     need_regatta
     need /usr/bin/python3 python3
+    # Redis has jemalloc too.
+    unset MALLOC_CONF
     programs=$(mktemp -d)
     trap 'rm -rf "$programs"' EXIT
     cp -r examples/programs/. "$programs"

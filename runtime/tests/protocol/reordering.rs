@@ -61,11 +61,17 @@ fn a_flow_keeps_its_share_beside_one_whose_packets_are_reordered() {
 
 #[test]
 fn reordering_does_not_hide_real_losses() {
-    let [[plain], [reordered]] = [0, 10].map(|permille| {
-        let mut mesh = trio(1, 100, 10);
-        mesh.path.loss_permille = 10;
-        mesh.reorder(0, permille);
-        shares(mesh, 100, [0], 8_000)
+    // The ratio of one seed varies by 7 % with the packets that are lost. The mean of so many varies by 2 %.
+    const SEEDS: u32 = 16;
+
+    let [plain, reordered] = [0, 10].map(|permille| {
+        let share = |seed: u32| {
+            let mut mesh = trio(seed.into(), 100, 10);
+            mesh.path.loss_permille = 10;
+            mesh.reorder(0, permille);
+            shares(mesh, 100, [0], 8_000)[0]
+        };
+        (1..=SEEDS).map(share).sum::<f64>() / f64::from(SEEDS)
     });
     println!("1 % loss: {plain:.3}, and with reordering {reordered:.3}");
     assert!(reordered < plain * 1.2);

@@ -144,7 +144,8 @@ pub(super) async fn projections(rig: Rig) {
     for round in 0..20 {
         join_all(keys.iter().step_by(60).map(|key| tell(&pads, key, note(round)))).await;
     }
-    sleep(ms(20)).await;
+    // A projection gathers events for 25 ms, and its step takes less than 20 ms. Its poll would come after a second.
+    sleep(ms(25 + 20)).await;
     has_rows(&rig, 1, 800).await;
 
     run("ALTER TABLE notes RENAME TO away").await.expect("it runs");

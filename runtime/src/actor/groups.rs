@@ -116,8 +116,9 @@ impl Runtime {
         names
     }
 
-    /// Notifies the local process `watcher` of every change to a group, with [`Received::GroupJoined`] and
-    /// [`Received::GroupLeft`].
+    /// Notifies the local process `watcher` of each change to a group that this node sees, with
+    /// [`Received::GroupJoined`] and [`Received::GroupLeft`]. If a process on another node joins and soon leaves, this node
+    /// may see neither change.
     ///
     /// Returns the members at the time of the call: together with the notifications, they are complete and without
     /// duplicates. The group may be empty. Returns `None` if `watcher` is not alive, or the name is not valid.
@@ -220,7 +221,7 @@ impl Context {
         self.runtime().leave_group(group, self.pid())
     }
 
-    /// Notifies this process of every change to a group: see [`Runtime::monitor_group`]. Returns `None` if the name is not
+    /// Notifies this process of the changes to a group: see [`Runtime::monitor_group`]. Returns `None` if the name is not
     /// valid.
     ///
     /// ```

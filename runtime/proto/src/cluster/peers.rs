@@ -4,9 +4,9 @@
 //! [`wire::control`](crate::wire::control)) resolves this like OTP's distribution handshake:
 //!
 //! - The acceptor remembers each connection whose hello it has answered until the connection is confirmed or
-//!   closed. It answers `connected` if it has a live connection to the dialer, or has answered another hello
-//!   from it. The dialer then drops the new connection if it knows another one. If it does not, because its
-//!   end of the old connection is gone, it confirms the new one, which replaces the old one at the acceptor.
+//!   closed. It answers `connected` if it has a live connection to the dialer. The dialer then drops the new
+//!   connection if it knows another one. If it does not, because its end of the old connection is gone, it
+//!   confirms the new one, which replaces the old one at the acceptor.
 //! - If both nodes dial, each may answer the other's hello before its own is answered. Then the connection
 //!   dialled by the node with the smaller name stays: the dialer with the greater name drops its own.
 //! - Only the dialer confirms, and only confirmed connections carry signals. A dialer confirms a second
@@ -76,7 +76,8 @@ impl PeerTable {
     pub(crate) fn hello(&mut self, connection: ConnectionIndex, from: &VerifiedPeer) -> Decision {
         let replaced = self.replace(from);
         let peer = self.peer(&from.id);
-        let connected = peer.live.is_some() || !peer.answered.is_empty();
+        // An answered hello does not count: the dialer may have given it up, and both would then drop their crossing dials.
+        let connected = peer.live.is_some();
         peer.answered.insert(connection);
         Decision::Proceed { connected, replaced }
     }
@@ -274,12 +275,18 @@ mod tests {
         #[test]
         fn any_crossing_dials_end_with_one_connection(
             dialers in prop::collection::vec(0usize..2, 1..5),
+            given_up in prop::collection::vec(0usize..2, 0..3),
             order in prop::collection::vec(any::<prop::sample::Index>(), 0..60),
         ) {
             let peers = ["a", "b"].map(|name| PeerTable::new(NodeName::new(name).unwrap()));
             let mut world = World { peers, connections: vec![] };
+            let hello = || [VecDeque::from([Wire::Hello]), VecDeque::new()];
+            // The closes of these dials are lost. `b` yields to such a dial of `a` as to any other, so `a` must dial again.
+            for dialer in given_up.into_iter().filter(|dialer| *dialer == 1 || dialers.contains(&0)) {
+                world.connections.push((dialer, [dialer != 0, dialer != 1], hello()));
+            }
             for dialer in dialers {
-                world.connections.push((dialer, [true; 2], [VecDeque::from([Wire::Hello]), VecDeque::new()]));
+                world.connections.push((dialer, [true; 2], hello()));
             }
             let mut order = order.into_iter();
             loop {

@@ -61,7 +61,7 @@ pub struct Welcome {
     /// Introduces the acceptor.
     #[prost(message, optional, tag = "1")]
     pub hello: Option<Hello>,
-    /// Whether the acceptor has another connection to the dialer, or is about to have one.
+    /// Whether the acceptor has a live connection to the dialer.
     #[prost(bool, tag = "2")]
     pub connected: bool,
     /// The acceptor's copy of the dialer's names.

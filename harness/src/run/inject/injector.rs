@@ -129,8 +129,12 @@ impl FaultInjector {
         if self.commands.end(key) {
             return Ok(());
         }
-        let Some(record) = self.mark_ended(key) else { return Ok(()) };
+        let Some(mut record) = self.mark_ended(key) else { return Ok(()) };
         let cluster = &self.session.cluster;
+        if matches!(record.fault.kind, FaultKind::Nodes(NodeFault::Pause, _)) {
+            // Paused nodes go first. One that has restarted meanwhile may be dialing them, and its turn comes only after that.
+            record.nodes.sort_by_key(|node| cluster.unpaused(node).is_ok());
+        }
         if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
             cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
         }

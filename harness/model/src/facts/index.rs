@@ -243,6 +243,11 @@ impl<'a> Facts<'a> {
         all.filter(|(one, other)| one.index != other.index)
     }
 
+    /// Whether each node of the file has recorded a start. A node without a role records nothing.
+    pub(crate) fn knows_all_nodes(&self) -> bool {
+        (0..self.run.scenario.nodes.len()).all(|index| self.nodes.iter().any(|it| it.index == index))
+    }
+
     pub(crate) fn op(&self, id: OpId) -> Option<&Op> {
         Some(&self.ops[self.ops.binary_search_by_key(&id, |op| op.id).ok()?])
     }

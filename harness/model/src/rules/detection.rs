@@ -91,7 +91,7 @@ fn check_silence(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &
         if let Some(state @ Change::Unreachable) = state_after(long.length())
             && is_unheard
             && can_agree
-            && others().count() + 1 >= facts.run.scenario.nodes.len()
+            && facts.knows_all_nodes()
         {
             broken(Rule::SilentIsDown, state, long.length());
         }

@@ -84,8 +84,8 @@ fn check_connect(facts: &Facts<'_>, here: &Node<'_>, verdict: &mut Verdict) {
 /// The running node that `here` dials first, if this is the first start of both.
 fn first_dialled<'f, 'a>(facts: &'f Facts<'a>, here: &Node<'_>) -> Option<&'f Node<'a>> {
     let first_start = |name: &str| facts.nodes.iter().find(|it| it.file.name == name);
-    // A node without a role records nothing, and may have been the first to start.
-    let knows_all = facts.run.scenario.nodes.iter().all(|node| first_start(&node.name).is_some());
+    // A node that has recorded nothing may have been the first to start.
+    let knows_all = facts.knows_all_nodes();
     let peer = match &here.file.connect {
         Connect::To(names) => first_start(names.first()?)?,
         Connect::First if knows_all && !here.file.roster => facts.nodes.iter().find(|it| it.file.cluster)?,

@@ -143,9 +143,8 @@ impl<'a> Facts<'a> {
                     && it.fault.kind.nodes().contains(&node.file.name)
             });
             let prompt = pauses.clone().filter(|it| {
-                it.fault
-                    .hold
-                    .is_some_and(|hold| span_of(it).length() <= hold.as_nanos() as Time + TIMER_SLACK)
+                let waited = it.completed.map(|at| at.saturating_sub(it.started).as_nanos() as Time);
+                it.fault.hold.is_some() && waited.is_some_and(|waited| waited <= TIMER_SLACK)
             });
             node.stalls = prompt.map(span_of).collect();
             node.pauses = pauses.map(span_of).map(|pause| Span::new(pause.from, pause.until + MS)).collect();

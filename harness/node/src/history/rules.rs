@@ -52,6 +52,8 @@ pub struct AppliedFault {
     pub started: Duration,
     /// When it ended; `None` if it lasted.
     pub ended: Option<Duration>,
+    /// When it had reached all its nodes, which may be later than its start; `None` if it failed at one, or is a command.
+    pub completed: Option<Duration>,
     /// The packets that it applied to, if it is a fault of the network.
     pub(crate) pairs: Option<Pairs>,
 }
@@ -59,7 +61,7 @@ pub struct AppliedFault {
 impl AppliedFault {
     #[doc(hidden)]
     pub fn new(fault: Fault, started: Duration, ended: Option<Duration>, pairs: Option<Pairs>) -> Self {
-        Self { fault, started, ended, pairs }
+        Self { fault, started, ended, completed: Some(started), pairs }
     }
 
     /// Whether it applied to the packets from one node to another. Nodes are indices of [`Scenario::nodes`].

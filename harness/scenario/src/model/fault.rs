@@ -197,6 +197,12 @@ impl NodeFault {
         matches!(self, Self::Rebind | Self::Command { is_instant: true, .. })
     }
 
+    /// Whether it ends its nodes at once, and its end starts them again. A command may do so too, which only its definition says.
+    #[must_use]
+    pub const fn is_crash(self) -> bool {
+        matches!(self, Self::Crash | Self::PowerCut | Self::OutOfMemory)
+    }
+
     /// The fault of a disk that this is, if it is one.
     #[must_use]
     pub const fn of_disk(self) -> Option<DiskFault> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_node::fault::network::Key;
-use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand, NodeError};
+use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{CommandFault, Fault, FaultKind, NodeFault, PROGRAM_SEEDS};
 use regatta_scenario::random::Random;
@@ -135,12 +135,9 @@ impl FaultInjector {
         self.commands.settle(|_| true).await;
     }
 
-    /// Starts a node at the end of a fault. If a command keeps the node down, it starts after that command's `undo`.
-    pub(super) async fn start_after_fault(&self, node: &str) -> Result<(), NodeError> {
-        if self.commands.decide(node, Afterwards::Starts).is_empty() {
-            self.session.cluster.start_unless_running(node).await?;
-        }
-        Ok(())
+    /// If a command keeps the node down, lets the node start after that command's `undo`, and returns `true`.
+    pub(super) fn starts_after_undo(&self, node: &str) -> bool {
+        !self.commands.decide(node, Afterwards::Starts).is_empty()
     }
 
     /// Ends the commands that keep a node down, so that a step can start the node.
@@ -266,7 +263,7 @@ impl Strike {
         let session = &self.injector.session;
         for (node, afterwards) in self.injector.commands.release(self.attempt.index) {
             if afterwards == Afterwards::Starts
-                && let Err(error) = self.injector.start_after_fault(&node).await
+                && let Err(error) = self.injector.start_after_fault(&[&node]).await
             {
                 session.find(finding(Outcome::Invalid, self.what(), error.message));
             }

@@ -1,25 +1,23 @@
-//! Starts and ends faults.
+//! Starts faults.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use regatta_node::fault::network::{Key, Pairs, Rule};
 use regatta_node::history::EventKind;
 use regatta_node::world::{ContainerChange, NodeCommand, NodeError, Task};
 use regatta_os::files::Crash;
 use regatta_scenario::Scenario;
-use regatta_scenario::document::Outcome;
-use regatta_scenario::model::{
-    DiskFault, Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target,
-};
+use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::command::CommandStrikes;
 use super::generators;
-use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
-use crate::world::{index_of, runs_programs};
+use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError};
+use crate::world::index_of;
 
 /// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
 const EXPIRES_AFTER: Duration = Duration::from_secs(2);
@@ -33,6 +31,8 @@ pub(crate) struct FaultInjector {
     pub(crate) over: watch::Sender<bool>,
     pub(crate) before_strike: OnceLock<BeforeStrike>,
     pub(super) commands: CommandStrikes,
+    /// The nodes that could not start at the end of a fault, because the fault `expire` goes on.
+    pub(super) awaiting_certificate: Mutex<BTreeSet<String>>,
 }
 
 /// Is called before each strike. The strike waits for the task that this returns.
@@ -46,6 +46,7 @@ impl FaultInjector {
             over: watch::Sender::new(false),
             before_strike: OnceLock::new(),
             commands: CommandStrikes::default(),
+            awaiting_certificate: Mutex::default(),
         })
     }
 
@@ -77,6 +78,7 @@ impl FaultInjector {
                 self.session.faults.hit(key, node);
             }
         }
+        session.faults.complete(key, session.points.now());
         if matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
             // It happens once, and there is nothing to lift.
             self.mark_ended(key);
@@ -91,7 +93,7 @@ impl FaultInjector {
         Ok(key)
     }
 
-    async fn apply(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+    pub(super) async fn apply(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
         let cluster = &self.session.cluster;
         match fault {
             NodeFault::Pause => cluster.pause(node, true).await,
@@ -119,152 +121,6 @@ impl FaultInjector {
             NodeFault::OutOfMemory => self.session.kill_by(node, cluster.exhaust_memory(node)).await,
             NodeFault::Command { .. } => unreachable!("a command has a task of its own"),
         }
-    }
-
-    /// Ends a fault, unless it has ended before. A command is only told to end, because its `undo` may need other faults to end first.
-    ///
-    /// # Errors
-    /// If a node cannot be restored.
-    pub(crate) async fn end(&self, key: Key) -> Result<(), StepError> {
-        if self.commands.end(key) {
-            return Ok(());
-        }
-        let Some(mut record) = self.mark_ended(key) else { return Ok(()) };
-        let cluster = &self.session.cluster;
-        if matches!(record.fault.kind, FaultKind::Nodes(NodeFault::Pause, _)) {
-            // Paused nodes go first. One that has restarted meanwhile may be dialing them, and its turn comes only after that.
-            record.nodes.sort_by_key(|node| cluster.unpaused(node).is_ok());
-        }
-        if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
-            cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
-        }
-        for node in &record.nodes {
-            let runs = cluster.is_running(node);
-            let FaultKind::Nodes(fault, _) = record.fault.kind else { break };
-
-            // A node that crashes twice has run in between, so these faults do not overlap.
-            let is_crash = matches!(fault, NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory);
-            if !is_crash && let Some((other_key, other)) = self.session.faults.latest_like(fault, node) {
-                if other_key < key && runs {
-                    self.return_to(node, other).await?;
-                }
-                continue;
-            }
-
-            match fault {
-                // While these wait for their turn at the node, a step or another fault may end or start it.
-                NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
-                _ if is_crash && !runs => self.start_after_fault(node).await?,
-                NodeFault::DiskFull { restarts } => {
-                    self.repair_disk(node, DiskFault::DiskFull, restarts).await?;
-                }
-                NodeFault::SyncError { restarts } => {
-                    self.repair_disk(node, DiskFault::SyncError, restarts).await?;
-                }
-                NodeFault::CpuHog if runs => {
-                    cluster.tell(node, NodeCommand::Hog { on: false }).await?;
-                }
-                NodeFault::Clock { .. } if runs => {
-                    cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
-                }
-                NodeFault::Expire | NodeFault::Revoke => cluster.renew(node, None).await?,
-                NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await?,
-                NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await?,
-                NodeFault::CpuLimit { .. } => {
-                    cluster.restore_container(node, ContainerChange::Cpus(None)).await?;
-                }
-                NodeFault::MemoryLimit { .. } => {
-                    cluster.restore_container(node, ContainerChange::Memory(None)).await?;
-                }
-                _ => {}
-            }
-        }
-        self.session.shared.touch();
-        Ok(())
-    }
-
-    /// Ends a fault that lets a node's calls fail.
-    async fn repair_disk(&self, node: &str, fault: DiskFault, restarts: bool) -> Result<(), NodeError> {
-        let writes = &self.session.shared.folders.writes;
-        let has_refused = writes.has_refused(node, fault);
-        writes.end_fault(node, fault);
-
-        // A node that is down stays so until the step or fault that has ended it starts it again.
-        if restarts && has_refused && self.session.kill(node).await.is_ok() {
-            self.start_after_fault(node).await?;
-        }
-        Ok(())
-    }
-
-    /// Gives a node the values of an active fault again, which a later fault of the same kind had replaced.
-    async fn return_to(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
-        let cluster = &self.session.cluster;
-        match fault {
-            NodeFault::Clock { offset_ms, drift } => {
-                cluster.tell(node, NodeCommand::Clock { offset_ms, drift }).await
-            }
-            NodeFault::CpuLimit { share } => {
-                cluster.restore_container(node, ContainerChange::Cpus(Some(share))).await
-            }
-            NodeFault::MemoryLimit { bytes } => {
-                cluster.restore_container(node, ContainerChange::Memory(Some(bytes))).await
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Ends a fault beside the steps, where an error has no step to fail.
-    pub(crate) async fn end_or_report(&self, key: Key, what: &str) {
-        if let Err(error) = self.end(key).await {
-            self.session.find(finding(Outcome::Internal, what, error.message));
-        }
-    }
-
-    /// Ends all nemeses, faults and fault points.
-    ///
-    /// # Errors
-    /// If a fault is left.
-    pub(crate) async fn heal_all(&self) -> Result<(), StepError> {
-        self.over.send_replace(true);
-        // A nemesis may be about to strike. After this lock none does.
-        let _none = self.striking.lock().await;
-        self.end_fault_points().await?;
-        for key in self.session.faults.active_keys(|_| true) {
-            self.end(key).await?;
-        }
-        self.settle_commands().await;
-        let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
-        if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
-    }
-
-    pub(crate) async fn end_fault_points(&self) -> Result<(), NodeError> {
-        let Session { scenario, shared, cluster, world, .. } = &*self.session;
-        shared.instruments.end_fault_points();
-        if runs_programs(*world) && scenario.fault_points > 0.0 {
-            for node in cluster.nodes() {
-                cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Ends the faults with these ids.
-    ///
-    /// # Errors
-    /// If one of them has not started, or cannot be ended.
-    pub(crate) async fn heal(&self, ids: &[String]) -> Result<(), StepError> {
-        let mut keys = Vec::new();
-        for id in ids {
-            if !self.session.faults.has_started(id) {
-                return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
-            }
-            for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
-                self.end(key).await?;
-                keys.push(key);
-            }
-        }
-        self.commands.settle(|key| keys.contains(&key)).await;
-        Ok(())
     }
 
     pub(super) fn mark_started(&self, fault: &Fault, origin: FaultOrigin) -> Key {

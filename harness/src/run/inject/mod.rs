@@ -3,6 +3,7 @@
 mod aim;
 mod command;
 mod generators;
+mod heal;
 mod injector;
 mod nemesis;
 

@@ -38,7 +38,7 @@ impl FaultInjector {
             }
         };
         self.strike(index, nemesis, ends).await;
-        for key in self.session.faults.active_keys(|record| record.origin == FaultOrigin::Nemesis(index)) {
+        for key in self.in_order_of_ending(|record| record.origin == FaultOrigin::Nemesis(index)) {
             self.end_or_report(key, "nemesis").await;
         }
     }

@@ -28,6 +28,8 @@ struct Faults {
     all: BTreeMap<Key, FaultRecord>,
     active: BTreeSet<Key>,
     by_id: BTreeMap<String, Vec<Key>>,
+    /// When each fault had reached all its nodes. A node that is starting or stopping lets a fault wait.
+    completed: BTreeMap<Key, Duration>,
     /// How many of the active faults keep nodes apart.
     separating: usize,
     misses: BTreeMap<String, (u64, String)>,
@@ -122,6 +124,16 @@ impl FaultLog {
         if let Some(record) = self.faults.lock().all.get_mut(&key) {
             record.nodes.push(node.to_owned());
         }
+    }
+
+    /// Notes that a fault has reached all its nodes.
+    pub(crate) fn complete(&self, key: Key, now: Duration) {
+        self.faults.lock().completed.insert(key, now);
+    }
+
+    /// When a fault had reached all its nodes, if it has.
+    pub(crate) fn completed(&self, key: Key) -> Option<Duration> {
+        self.faults.lock().completed.get(&key).copied()
     }
 
     /// Ends a fault. Returns it unless it has ended before.

@@ -302,7 +302,9 @@ impl<'a> Checks<'a> {
         let Session { scenario, faults, cluster, .. } = self.session;
         let faults = faults.records().into_iter().map(|(key, record)| {
             let pairs = rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs);
-            AppliedFault::new(record.fault, record.started, record.ended, pairs)
+            let mut applied = AppliedFault::new(record.fault, record.started, record.ended, pairs);
+            applied.completed = faults.completed(key);
+            applied
         });
         FinishedRun::new(history, scenario, faults.collect(), cluster.lost(), self.until)
     }

@@ -336,9 +336,8 @@ fn faults(session: &Session) -> Vec<Strike> {
         let of_disk = of_nodes.and_then(|fault| fault.of_disk());
         let has_hit_nodes = of_disk.is_none_or(|fault| session.shared.folders.writes.has_had_effect(fault));
         let is_crash = match of_nodes {
-            Some(NodeFault::Crash | NodeFault::PowerCut | NodeFault::OutOfMemory) => true,
             Some(NodeFault::Command { index, .. }) => session.scenario.command_faults[index].is_down,
-            _ => false,
+            other => other.is_some_and(NodeFault::is_crash),
         };
         Strike {
             origin: record.origin,

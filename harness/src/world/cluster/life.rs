@@ -29,13 +29,28 @@ impl Cluster {
         self.start_all([name].into_iter()).await
     }
 
-    /// Like [`start`](Self::start), but does nothing if the node runs when it is this call's turn.
-    pub(crate) async fn start_unless_running(&self, name: &str) -> Result<(), NodeError> {
-        let lock = self.locks[name].lock().await;
-        if !self.is_running(name) {
-            self.dial_targets(self.launch(name, lock).await?).await;
-        }
-        Ok(())
+    /// Starts nodes in order, except those that run when it is their turn. None waits for the dials of another. Returns a result
+    /// for each, like that of [`start`](Self::start).
+    pub(crate) async fn start_unless_running(&self, names: &[&str]) -> Vec<Result<(), NodeError>> {
+        // It serves those that wait in the order in which they came.
+        let order = tokio::sync::Mutex::new(());
+        let starts = names.iter().enumerate().map(async |(position, name)| {
+            let in_order = order.lock().await;
+            let lock = self.locks[*name].lock().await;
+            if self.is_running(name) {
+                return Ok(());
+            }
+            let mut started = self.launch(name, lock).await?;
+            drop(in_order);
+
+            if started.one_is_enough {
+                // Otherwise two of these could be content with each other, and never meet the rest.
+                started.targets.sort_by_key(|target| names[position..].contains(&target.as_str()));
+            }
+            self.dial_targets(started).await;
+            Ok(())
+        });
+        join_all(starts).await
     }
 
     /// Starts several nodes in order, and then lets all dial at the same moment. The next group starts only when the programs

@@ -1,0 +1,230 @@
+//! Ends faults.
+
+use futures_util::future::join_all;
+use regatta_node::fault::network::Key;
+use regatta_node::world::{ContainerChange, NodeCommand, NodeError};
+use regatta_scenario::document::Outcome;
+use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
+
+use super::injector::{FaultInjector, rule_of};
+use crate::run::session::{FaultRecord, Session, StepError, finding};
+use crate::world::runs_programs;
+
+/// Whether the end of a fault starts nodes. Such faults end last: their nodes would dial into the others, and delay their end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    StartsNothing,
+    MayStart,
+    Starts,
+}
+
+impl Ending {
+    fn of(record: &FaultRecord) -> Self {
+        let FaultKind::Nodes(fault, _) = record.fault.kind else { return Self::StartsNothing };
+        match fault {
+            _ if fault.is_crash() => Self::Starts,
+            NodeFault::Expire
+            | NodeFault::DiskFull { restarts: true }
+            | NodeFault::SyncError { restarts: true } => Self::MayStart,
+            _ => Self::StartsNothing,
+        }
+    }
+}
+
+impl FaultInjector {
+    /// Ends a fault, unless it has ended before. A command is only told to end, because its `undo` may need other faults to end first.
+    ///
+    /// # Errors
+    /// If a node cannot be restored.
+    pub(crate) async fn end(&self, key: Key) -> Result<(), StepError> {
+        if self.commands.end(key) {
+            return Ok(());
+        }
+        let Some(record) = self.mark_ended(key) else { return Ok(()) };
+        let cluster = &self.session.cluster;
+        if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
+            cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
+        }
+
+        let nodes = record.nodes.iter().map(String::as_str);
+        match record.fault.kind {
+            FaultKind::Nodes(fault, _) if fault.is_crash() => {
+                let is_due = |node: &&str| !cluster.is_running(node) && !self.has_crashed_since(key, node);
+                let down: Vec<&str> = nodes.filter(is_due).collect();
+                self.start_after_fault(&down).await?;
+            }
+            // All at once, because a node may be busy for seconds with its start or its end.
+            FaultKind::Nodes(fault, _) => {
+                let lifted = join_all(nodes.map(|node| self.lift(key, fault, node))).await;
+                lifted.into_iter().collect::<Result<(), _>>()?;
+            }
+            _ => {}
+        }
+        self.session.shared.touch();
+        Ok(())
+    }
+
+    /// Whether a later crash keeps the node down. An earlier one does not, because the node has run in between.
+    fn has_crashed_since(&self, key: Key, node: &str) -> bool {
+        let has_hit = |record: &FaultRecord| record.nodes.iter().any(|hit| hit == node);
+        let crashes =
+            self.session.faults.active_keys(|record| Ending::of(record) == Ending::Starts && has_hit(record));
+        crashes.into_iter().any(|other| other > key)
+    }
+
+    /// Ends a fault at one node, unless another of its kind goes on there.
+    async fn lift(&self, key: Key, fault: NodeFault, node: &str) -> Result<(), NodeError> {
+        let Session { faults, cluster, .. } = &*self.session;
+        if let Some((other_key, other)) = faults.latest_like(fault, node) {
+            let is_replaced = other_key < key && cluster.is_running(node);
+            return if is_replaced { self.return_to(node, other).await } else { Ok(()) };
+        }
+        self.undo_at(node, fault).await?;
+
+        // Another of its kind may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.
+        if let Some((_, later)) = faults.latest_like(fault, node).filter(|_| fault.of_disk().is_none()) {
+            // The node may have ended since.
+            let _ended = self.apply(node, later).await;
+        }
+        Ok(())
+    }
+
+    async fn undo_at(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+        let cluster = &self.session.cluster;
+        let runs = cluster.is_running(node);
+        match fault {
+            NodeFault::Pause if runs => {
+                // While this waits for its turn at the node, a step or another fault may end the node.
+                let _ended = cluster.pause(node, false).await;
+                Ok(())
+            }
+            NodeFault::DiskFull { restarts } => self.repair_disk(node, DiskFault::DiskFull, restarts).await,
+            NodeFault::SyncError { restarts } => self.repair_disk(node, DiskFault::SyncError, restarts).await,
+            NodeFault::CpuHog if runs => cluster.tell(node, NodeCommand::Hog { on: false }).await,
+            NodeFault::Clock { .. } if runs => {
+                cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await
+            }
+            NodeFault::Expire | NodeFault::Revoke => self.renew(node).await,
+            NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await,
+            NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await,
+            NodeFault::CpuLimit { .. } => cluster.restore_container(node, ContainerChange::Cpus(None)).await,
+            NodeFault::MemoryLimit { .. } => {
+                cluster.restore_container(node, ContainerChange::Memory(None)).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Starts nodes at the end of a fault. One that a command keeps down starts after that command's `undo`, and one whose
+    /// certificate has expired when it gets a new one.
+    pub(super) async fn start_after_fault(&self, nodes: &[&str]) -> Result<(), NodeError> {
+        let free: Vec<&str> = nodes.iter().copied().filter(|node| !self.starts_after_undo(node)).collect();
+        let started = self.session.cluster.start_unless_running(&free).await;
+        for (node, started) in free.into_iter().zip(started) {
+            if started.is_err() && self.session.faults.latest_like(NodeFault::Expire, node).is_some() {
+                self.awaiting_certificate.lock().insert(node.to_owned());
+            } else {
+                started?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives a node a valid certificate, and starts it if it has waited for that.
+    async fn renew(&self, node: &str) -> Result<(), NodeError> {
+        self.session.cluster.renew(node, None).await?;
+        let has_waited = self.awaiting_certificate.lock().remove(node);
+        if has_waited { self.start_after_fault(&[node]).await } else { Ok(()) }
+    }
+
+    /// Ends a fault that lets a node's calls fail.
+    async fn repair_disk(&self, node: &str, fault: DiskFault, restarts: bool) -> Result<(), NodeError> {
+        let writes = &self.session.shared.folders.writes;
+        let has_refused = writes.has_refused(node, fault);
+        writes.end_fault(node, fault);
+
+        // A node that is down stays so until the step or fault that has ended it starts it again.
+        if restarts && has_refused && self.session.kill(node).await.is_ok() {
+            self.start_after_fault(&[node]).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives a node the values of an active fault again, which a later fault of the same kind had replaced.
+    async fn return_to(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+        let cluster = &self.session.cluster;
+        match fault {
+            NodeFault::Clock { offset_ms, drift } => {
+                cluster.tell(node, NodeCommand::Clock { offset_ms, drift }).await
+            }
+            NodeFault::CpuLimit { share } => {
+                cluster.restore_container(node, ContainerChange::Cpus(Some(share))).await
+            }
+            NodeFault::MemoryLimit { bytes } => {
+                cluster.restore_container(node, ContainerChange::Memory(Some(bytes))).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends a fault beside the steps, where an error has no step to fail.
+    pub(crate) async fn end_or_report(&self, key: Key, what: &str) {
+        if let Err(error) = self.end(key).await {
+            self.session.find(finding(Outcome::Internal, what, error.message));
+        }
+    }
+
+    /// The active faults that `pick` accepts, in the order in which to end them.
+    pub(super) fn in_order_of_ending(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
+        let with =
+            |ending| self.session.faults.active_keys(|record| Ending::of(record) == ending && pick(record));
+        [Ending::StartsNothing, Ending::MayStart, Ending::Starts].into_iter().flat_map(with).collect()
+    }
+
+    /// Ends all nemeses, faults and fault points.
+    ///
+    /// # Errors
+    /// If a fault is left.
+    pub(crate) async fn heal_all(&self) -> Result<(), StepError> {
+        self.over.send_replace(true);
+        // A nemesis may be about to strike. After this lock none does.
+        let _none = self.striking.lock().await;
+        self.end_fault_points().await?;
+        for key in self.in_order_of_ending(|_| true) {
+            self.end(key).await?;
+        }
+        self.settle_commands().await;
+        let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
+        if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
+    }
+
+    pub(crate) async fn end_fault_points(&self) -> Result<(), NodeError> {
+        let Session { scenario, shared, cluster, world, .. } = &*self.session;
+        shared.instruments.end_fault_points();
+        if runs_programs(*world) && scenario.fault_points > 0.0 {
+            for node in cluster.nodes() {
+                cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the faults with these ids.
+    ///
+    /// # Errors
+    /// If one of them has not started, or cannot be ended.
+    pub(crate) async fn heal(&self, ids: &[String]) -> Result<(), StepError> {
+        let mut keys = Vec::new();
+        for id in ids {
+            if !self.session.faults.has_started(id) {
+                return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
+            }
+            for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
+                self.end(key).await?;
+                keys.push(key);
+            }
+        }
+        self.commands.settle(|key| keys.contains(&key)).await;
+        Ok(())
+    }
+}

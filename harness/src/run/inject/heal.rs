@@ -24,6 +24,7 @@ impl Ending {
         match fault {
             _ if fault.is_crash() => Self::Starts,
             NodeFault::Expire
+            | NodeFault::Revoke
             | NodeFault::DiskFull { restarts: true }
             | NodeFault::SyncError { restarts: true } => Self::MayStart,
             _ => Self::StartsNothing,
@@ -40,6 +41,7 @@ impl FaultInjector {
         if self.commands.end(key) {
             return Ok(());
         }
+        let _under_way = self.ending.read().await;
         let Some(record) = self.mark_ended(key) else { return Ok(()) };
         let cluster = &self.session.cluster;
         if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
@@ -72,21 +74,33 @@ impl FaultInjector {
         crashes.into_iter().any(|other| other > key)
     }
 
-    /// Ends a fault at one node, unless another of its kind goes on there.
+    /// Ends a fault at one node, unless that would undo another.
     async fn lift(&self, key: Key, fault: NodeFault, node: &str) -> Result<(), NodeError> {
-        let Session { faults, cluster, .. } = &*self.session;
-        if let Some((other_key, other)) = faults.latest_like(fault, node) {
-            let is_replaced = other_key < key && cluster.is_running(node);
+        if let Some((other_key, other)) = self.latest_with_same_end(fault, node) {
+            let is_replaced = other_key < key && self.session.cluster.is_running(node);
             return if is_replaced { self.return_to(node, other).await } else { Ok(()) };
         }
         self.undo_at(node, fault).await?;
 
-        // Another of its kind may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.
-        if let Some((_, later)) = faults.latest_like(fault, node).filter(|_| fault.of_disk().is_none()) {
+        // Another may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.
+        if let Some((_, later)) = self.latest_with_same_end(fault, node).filter(|_| fault.of_disk().is_none())
+        {
             // The node may have ended since.
             let _ended = self.apply(node, later).await;
         }
         Ok(())
+    }
+
+    /// The latest active fault at the node that the end of `fault` would undo.
+    fn latest_with_same_end(&self, fault: NodeFault, node: &str) -> Option<(Key, NodeFault)> {
+        let latest = |kind| self.session.faults.latest_like(kind, node);
+        match fault {
+            NodeFault::Expire | NodeFault::Revoke => latest(NodeFault::Expire)
+                .into_iter()
+                .chain(latest(NodeFault::Revoke))
+                .max_by_key(|(key, _)| *key),
+            _ => latest(fault),
+        }
     }
 
     async fn undo_at(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
@@ -119,22 +133,26 @@ impl FaultInjector {
     /// certificate has expired when it gets a new one.
     pub(super) async fn start_after_fault(&self, nodes: &[&str]) -> Result<(), NodeError> {
         let free: Vec<&str> = nodes.iter().copied().filter(|node| !self.starts_after_undo(node)).collect();
-        let started = self.session.cluster.start_unless_running(&free).await;
-        for (node, started) in free.into_iter().zip(started) {
-            if started.is_err() && self.session.faults.latest_like(NodeFault::Expire, node).is_some() {
-                self.awaiting_certificate.lock().insert(node.to_owned());
-            } else {
-                started?;
-            }
-        }
-        Ok(())
+        self.session.cluster.start_unless_running(&free, |node| self.has_certificate_fault(node)).await
+    }
+
+    fn has_certificate_fault(&self, node: &str) -> bool {
+        self.latest_with_same_end(NodeFault::Expire, node).is_some()
     }
 
     /// Gives a node a valid certificate, and starts it if it has waited for that.
     async fn renew(&self, node: &str) -> Result<(), NodeError> {
-        self.session.cluster.renew(node, None).await?;
-        let has_waited = self.awaiting_certificate.lock().remove(node);
-        if has_waited { self.start_after_fault(&[node]).await } else { Ok(()) }
+        let cluster = &self.session.cluster;
+        cluster.renew(node, None).await?;
+        if cluster.awaits_certificate(node) { self.start_after_fault(&[node]).await } else { Ok(()) }
+    }
+
+    /// Undoes what a fault has changed before a node refused it.
+    pub(super) async fn take_back(&self, node: &str, fault: NodeFault) {
+        if matches!(fault, NodeFault::Expire | NodeFault::Revoke) && !self.has_certificate_fault(node) {
+            // The refusal is reported. This fails for the same reason if the node has a shared key, and then nothing has changed.
+            let _unchanged = self.renew(node).await;
+        }
     }
 
     /// Ends a fault that lets a node's calls fail.
@@ -193,6 +211,8 @@ impl FaultInjector {
         for key in self.in_order_of_ending(|_| true) {
             self.end(key).await?;
         }
+        // A nemesis or a `hold` may have begun to end a fault.
+        drop(self.ending.write().await);
         self.settle_commands().await;
         let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
@@ -220,6 +240,10 @@ impl FaultInjector {
                 return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
             }
             for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
+                if self.session.faults.incomplete().contains_key(&key) {
+                    // Its nemesis waits for a node, which it would strike after the end.
+                    drop(self.striking.lock().await);
+                }
                 self.end(key).await?;
                 keys.push(key);
             }

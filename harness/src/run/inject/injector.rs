@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use regatta_node::fault::network::{Key, Pairs, Rule};
 use regatta_node::history::EventKind;
 use regatta_node::world::{ContainerChange, NodeCommand, NodeError, Task};
@@ -31,8 +30,8 @@ pub(crate) struct FaultInjector {
     pub(crate) over: watch::Sender<bool>,
     pub(crate) before_strike: OnceLock<BeforeStrike>,
     pub(super) commands: CommandStrikes,
-    /// The nodes that could not start at the end of a fault, because the fault `expire` goes on.
-    pub(super) awaiting_certificate: Mutex<BTreeSet<String>>,
+    /// Shared by the ends of faults that are under way, so that a step can wait for them.
+    pub(super) ending: tokio::sync::RwLock<()>,
 }
 
 /// Is called before each strike. The strike waits for the task that this returns.
@@ -46,7 +45,7 @@ impl FaultInjector {
             over: watch::Sender::new(false),
             before_strike: OnceLock::new(),
             commands: CommandStrikes::default(),
-            awaiting_certificate: Mutex::default(),
+            ending: tokio::sync::RwLock::default(),
         })
     }
 
@@ -72,6 +71,7 @@ impl FaultInjector {
         if let FaultKind::Nodes(node_fault, _) = fault.kind {
             for node in fault.kind.nodes() {
                 if let Err(error) = self.apply(node, node_fault).await {
+                    self.take_back(node, node_fault).await;
                     self.end(key).await?;
                     return Err(error.into());
                 }
@@ -83,14 +83,27 @@ impl FaultInjector {
             // It happens once, and there is nothing to lift.
             self.mark_ended(key);
         } else if let Some(hold) = fault.hold {
-            let injector = self.clone();
-            session.cluster.spawn(async move {
-                sleep(hold).await;
-                injector.end_or_report(key, "fault").await;
-            });
+            self.end_after(key, hold);
         }
         session.shared.touch();
         Ok(key)
+    }
+
+    /// Lets the `hold` of a fault begin whose step was given up before it had reached all its nodes.
+    pub(crate) fn give_up(self: &Arc<Self>, origin: FaultOrigin) {
+        for (key, record) in self.session.faults.incomplete() {
+            if let Some(hold) = record.fault.hold.filter(|_| record.origin == origin) {
+                self.end_after(key, hold);
+            }
+        }
+    }
+
+    fn end_after(self: &Arc<Self>, key: Key, hold: Duration) {
+        let injector = self.clone();
+        self.session.cluster.spawn(async move {
+            sleep(hold).await;
+            injector.end_or_report(key, "fault").await;
+        });
     }
 
     pub(super) async fn apply(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
@@ -108,7 +121,12 @@ impl FaultInjector {
                 cluster.start_fault(node, NodeCommand::Clock { offset_ms, drift }).await
             }
             NodeFault::Rebind => cluster.rebind(node).await,
-            NodeFault::Expire => cluster.renew(node, Some(EXPIRES_AFTER)).await,
+            NodeFault::Expire => {
+                cluster.renew(node, Some(EXPIRES_AFTER)).await?;
+                // The new certificate must not free a node that is revoked.
+                let is_revoked = self.session.faults.latest_like(NodeFault::Revoke, node).is_some();
+                if is_revoked { cluster.revoke(node).await } else { Ok(()) }
+            }
             NodeFault::Revoke => cluster.revoke(node).await,
             NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
             NodeFault::Disconnect => cluster.change_container(node, ContainerChange::Disconnect).await,

@@ -84,7 +84,10 @@ impl ScenarioRunner {
             }
             action => {
                 let done = timeout(step.within, self.act(index, action, step.within)).await;
-                return done.unwrap_or_else(|_| Err(self.late(step).into()));
+                return done.unwrap_or_else(|_| {
+                    self.injector.give_up(FaultOrigin::Step(index));
+                    Err(self.late(step).into())
+                });
             }
         }
         Ok(OK)

@@ -136,6 +136,17 @@ impl FaultLog {
         self.faults.lock().completed.get(&key).copied()
     }
 
+    /// The active faults that have yet to reach all their nodes, without commands.
+    pub(crate) fn incomplete(&self) -> BTreeMap<Key, FaultRecord> {
+        let faults = self.faults.lock();
+        let keys = faults.active.iter().filter(|key| !faults.completed.contains_key(key));
+        keys.map(|key| (*key, faults.all[key].clone()))
+            .filter(|(_, record)| {
+                !matches!(record.fault.kind, FaultKind::Nodes(NodeFault::Command { .. }, _))
+            })
+            .collect()
+    }
+
     /// Ends a fault. Returns it unless it has ended before.
     pub(crate) fn end(&self, key: Key, now: Duration) -> Option<FaultRecord> {
         let Faults { all, active, separating, .. } = &mut *self.faults.lock();

@@ -29,9 +29,16 @@ impl Cluster {
         self.start_all([name].into_iter()).await
     }
 
-    /// Starts nodes in order, except those that run when it is their turn. None waits for the dials of another. Returns a result
-    /// for each, like that of [`start`](Self::start).
-    pub(crate) async fn start_unless_running(&self, names: &[&str]) -> Vec<Result<(), NodeError>> {
+    /// Starts nodes in order, except those that run when it is their turn. None waits for the dials of another.
+    ///
+    /// # Errors
+    /// Like [`start`](Self::start); the other nodes run. It is no error if a node fails for which `has_bad_certificate` holds:
+    /// it [awaits a new one](Self::awaits_certificate).
+    pub(crate) async fn start_unless_running(
+        &self,
+        names: &[&str],
+        has_bad_certificate: impl Fn(&str) -> bool,
+    ) -> Result<(), NodeError> {
         // It serves those that wait in the order in which they came.
         let order = tokio::sync::Mutex::new(());
         let starts = names.iter().enumerate().map(async |(position, name)| {
@@ -40,7 +47,15 @@ impl Cluster {
             if self.is_running(name) {
                 return Ok(());
             }
-            let mut started = self.launch(name, lock).await?;
+            // Asked first, because the node may get a new certificate while it fails to start with the old one.
+            let may_fail = has_bad_certificate(name);
+            let mut started = match self.launch(name, lock).await {
+                Err(_) if may_fail => {
+                    self.state.lock().awaiting_certificate.insert((*name).to_owned());
+                    return Ok(());
+                }
+                started => started?,
+            };
             drop(in_order);
 
             if started.one_is_enough {
@@ -50,7 +65,12 @@ impl Cluster {
             self.dial_targets(started).await;
             Ok(())
         });
-        join_all(starts).await
+        join_all(starts).await.into_iter().collect()
+    }
+
+    /// Whether a node could not start at the end of a fault because of its certificate, and has not started since.
+    pub(crate) fn awaits_certificate(&self, name: &str) -> bool {
+        self.state.lock().awaiting_certificate.contains(name)
     }
 
     /// Starts several nodes in order, and then lets all dial at the same moment. The next group starts only when the programs
@@ -123,6 +143,8 @@ impl Cluster {
             if !before.iter().any(|other| other == name) {
                 state.started.push(name.to_owned());
             }
+            state.awaiting_certificate.remove(name);
+            state.deferred.remove(name);
             state.network.addresses.push((handle.addr, index));
             state.running.insert(name.to_owned(), Running { handle: handle.clone(), paused: false });
             match &node.connect {
@@ -245,6 +267,7 @@ impl Cluster {
         let Running { handle: node, paused } = self.running(name)?;
         if paused {
             node.control.clone().pause(false).await;
+            self.send_deferred(&node).await;
         }
         self.remove(name)?;
         self.state.lock().stopping.insert(name.to_owned(), node.clone());
@@ -318,9 +341,13 @@ impl Cluster {
     /// If it does not run.
     pub(crate) async fn pause(&self, name: &str, paused: bool) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
-        self.node(name)?.control.pause(paused).await;
+        let node = self.node(name)?;
+        node.control.clone().pause(paused).await;
         if let Some(node) = self.state.lock().running.get_mut(name) {
             node.paused = paused;
+        }
+        if !paused {
+            self.send_deferred(&node).await;
         }
         Ok(())
     }

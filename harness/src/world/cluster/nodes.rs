@@ -1,7 +1,7 @@
 //! What a [`Cluster`] knows of its nodes, and how it reaches them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +37,11 @@ pub(super) struct State {
     pub(super) identities: Identities,
     /// Identities for running nodes. A paused node reads its folder late.
     pub(super) identity_folders: Vec<tempfile::TempDir>,
+    /// The nodes that were to start at the end of a fault, and could not with their certificate.
+    pub(super) awaiting_certificate: BTreeSet<String>,
     pub(super) running: BTreeMap<String, Running>,
+    /// What each paused node was told. It would carry out in any order what it got during its pause.
+    pub(super) deferred: BTreeMap<String, VecDeque<NodeCommand>>,
     /// The nodes that were asked to shut down, and have not done so yet.
     pub(super) stopping: BTreeMap<String, NodeHandle>,
     /// The nodes in the order of their first start: a node dials those that started before it.
@@ -67,7 +71,9 @@ impl Cluster {
         let state = State {
             identities: Identities::new(context.clone()),
             identity_folders: Vec::new(),
+            awaiting_certificate: BTreeSet::new(),
             running: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             stopping: BTreeMap::new(),
             started: Vec::new(),
             missed_dials: BTreeMap::new(),
@@ -172,11 +178,23 @@ impl Cluster {
     pub(crate) async fn tell(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
         let Ok(node) = self.running(name) else { return Ok(()) };
-        let ended = node.handle.ask::<()>(command);
         if node.paused {
+            self.state.lock().deferred.entry(name.to_owned()).or_default().push_back(command);
             return Ok(());
         }
-        ended.await.or_else(|error| if error.cause == Cause::Gone { Ok(()) } else { Err(error) })
+        self.send_deferred(&node.handle).await;
+        carry_out(&node.handle, command).await
+    }
+
+    /// Lets a node whose lock is held carry out, in order, what it was told during its pause.
+    pub(super) async fn send_deferred(&self, node: &NodeHandle) {
+        // One at a time, because the step that waits for this may be given up.
+        let next = || self.state.lock().deferred.get_mut(&node.name)?.pop_front();
+        while let Some(command) = next() {
+            if let Err(error) = carry_out(node, command).await {
+                tracing::warn!(node = %node.name, %error, "a change that was made during the pause is refused");
+            }
+        }
     }
 
     /// Nodes that have ended so far.
@@ -227,6 +245,13 @@ impl Cluster {
         let node = self.state.lock().running.remove(name);
         node.map(|node| node.handle).ok_or_else(|| wrong_state(name, "does not run"))
     }
+}
+
+/// A node that ends meanwhile has no need of the command.
+async fn carry_out(node: &NodeHandle, command: NodeCommand) -> Result<(), NodeError> {
+    node.ask::<()>(command)
+        .await
+        .or_else(|error| if error.cause == Cause::Gone { Ok(()) } else { Err(error) })
 }
 
 /// A node is not in the state that an operation needs or leads to.

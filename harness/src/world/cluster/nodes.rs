@@ -40,7 +40,7 @@ pub(super) struct State {
     /// The nodes that were to start at the end of a fault, and could not with their certificate.
     pub(super) awaiting_certificate: BTreeSet<String>,
     pub(super) running: BTreeMap<String, Running>,
-    /// What each paused node was told. It would carry out in any order what it got during its pause.
+    /// The commands that wait for each paused node. If they were sent at once, the node would run them in any order.
     pub(super) deferred: BTreeMap<String, VecDeque<NodeCommand>>,
     /// The nodes that were asked to shut down, and have not done so yet.
     pub(super) stopping: BTreeMap<String, NodeHandle>,
@@ -186,7 +186,7 @@ impl Cluster {
         carry_out(&node.handle, command).await
     }
 
-    /// Lets a node whose lock is held carry out, in order, what it was told during its pause.
+    /// Sends a node the commands that have waited during its pause, in order. The caller holds the node's lock.
     pub(super) async fn send_deferred(&self, node: &NodeHandle) {
         // One at a time, because the step that waits for this may be given up.
         let next = || self.state.lock().deferred.get_mut(&node.name)?.pop_front();
@@ -247,7 +247,7 @@ impl Cluster {
     }
 }
 
-/// A node that ends meanwhile has no need of the command.
+/// Sends a command and waits for the reply. It is no error if the node ends before it replies.
 async fn carry_out(node: &NodeHandle, command: NodeCommand) -> Result<(), NodeError> {
     node.ask::<()>(command)
         .await

@@ -84,6 +84,12 @@ impl Identities {
         Ok(())
     }
 
+    /// Revokes all certificates of a node but its current one.
+    pub(super) fn revoke_replaced(&mut self, node: &str) {
+        let replaced = self.issued.get(node).into_iter().flat_map(|issued| issued.iter().rev().skip(1));
+        self.revoked.extend(replaced.map(|identity| (identity.certificate().serial, node.to_owned())));
+    }
+
     fn shared(&mut self, name: String) -> Result<Identity, StartError> {
         if !self.shared.contains_key(&name) {
             let options = self.options(&format!("shared {name}"), SHARED_VALID_FOR);

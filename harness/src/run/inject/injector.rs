@@ -14,12 +14,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::command::CommandStrikes;
-use super::generators;
+use super::{expire, generators};
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError};
 use crate::world::index_of;
-
-/// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
-const EXPIRES_AFTER: Duration = Duration::from_secs(2);
 
 /// Starts and ends the faults of a run.
 pub(crate) struct FaultInjector {
@@ -121,12 +118,7 @@ impl FaultInjector {
                 cluster.start_fault(node, NodeCommand::Clock { offset_ms, drift }).await
             }
             NodeFault::Rebind => cluster.rebind(node).await,
-            NodeFault::Expire => {
-                cluster.renew(node, Some(EXPIRES_AFTER)).await?;
-                // The new certificate must not free a node that is revoked.
-                let is_revoked = self.session.faults.latest_like(NodeFault::Revoke, node).is_some();
-                if is_revoked { cluster.revoke(node).await } else { Ok(()) }
-            }
+            NodeFault::Expire => expire::start(&self.session, node).await,
             NodeFault::Revoke => cluster.revoke(node).await,
             NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
             NodeFault::Disconnect => cluster.change_container(node, ContainerChange::Disconnect).await,

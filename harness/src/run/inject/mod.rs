@@ -2,6 +2,7 @@
 
 mod aim;
 mod command;
+mod expire;
 mod generators;
 mod heal;
 mod injector;

@@ -26,6 +26,19 @@ impl Cluster {
     pub(crate) async fn revoke(&self, name: &str) -> Result<(), NodeError> {
         let revoked = self.state.lock().identities.revoke(name);
         revoked.map_err(|error| wrong_state(name, &format!("cannot be revoked: {error}")))?;
+        self.send_revocations(name).await
+    }
+
+    /// Revokes all certificates of a node but its current one, and tells all other nodes.
+    ///
+    /// # Errors
+    /// If one of them refuses the revocation list.
+    pub(crate) async fn revoke_replaced(&self, name: &str) -> Result<(), NodeError> {
+        self.state.lock().identities.revoke_replaced(name);
+        self.send_revocations(name).await
+    }
+
+    async fn send_revocations(&self, name: &str) -> Result<(), NodeError> {
         for other in self.nodes().iter().filter(|other| other.name != name) {
             self.send_identity(&other.name).await?;
         }

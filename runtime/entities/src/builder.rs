@@ -12,7 +12,7 @@ use regatta::ClusterNode;
 use crate::caller::{Entities, call_with_json};
 use crate::entity::{AnyEffect, AnyProjection, Declaration, Effect, EffectAttempt, Entity, Projection};
 use crate::error::HostError;
-use crate::host::{self, Activate, OutboxSettings, Prepared, Settings};
+use crate::host::{self, Activate, Goodbyes, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
 use crate::store::counted::Counted;
 use crate::store::roster::admit_host;
@@ -348,7 +348,13 @@ impl AnyKind {
     }
 
     /// Opens the store, and waits until the node is ready.
-    pub(crate) async fn prepare(self, node: &ClusterNode) -> Result<Prepared, HostError> {
+    ///
+    /// Goodbyes are noted from this call on, or an owner that leaves during the wait would count as crashed.
+    pub(crate) fn prepare(self, node: &ClusterNode) -> impl Future<Output = Result<Prepared, HostError>> {
+        self.prepare_with(node, Goodbyes::new(node))
+    }
+
+    async fn prepare_with(self, node: &ClusterNode, goodbyes: Goodbyes) -> Result<Prepared, HostError> {
         let kind = self.name;
         let shards = self.settings.shards;
         let mut layout = Layout { shards, store: None };
@@ -376,7 +382,7 @@ impl AnyKind {
         if let Some(text) = layout.disagreement(node.runtime(), kind) {
             return Err(HostError::Disagreement(text));
         }
-        Prepared::new(node, kind, layout, self.settings, self.activate).await
+        Prepared::new(node, kind, layout, self.settings, self.activate, goodbyes).await
     }
 
     fn mistake(&self) -> Option<String> {

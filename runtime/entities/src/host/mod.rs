@@ -75,5 +75,6 @@ pub(crate) use settings::{OutboxSettings, Settings};
 pub(crate) use shards::shard::Shard;
 pub(crate) use state::Host;
 pub(crate) use store_wait::{wait_for_node, wait_for_store};
+pub(crate) use terms::goodbyes::Goodbyes;
 pub(crate) use terms::job::ActiveEntity;
 pub(crate) use terms::waiters::HANDLING;

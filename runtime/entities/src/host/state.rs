@@ -13,6 +13,7 @@ use super::outbox::state::{Outbox, Tables};
 use super::settings::Settings;
 use super::siblings::{CommitStatus, Siblings};
 use super::terms::Terms;
+use super::terms::goodbyes::Goodbyes;
 use crate::placement::{Layout, mix, operation_servers_group};
 use crate::record::WorkId;
 use crate::store::erased::AnyStore;
@@ -55,6 +56,7 @@ impl Host {
         settings: Settings,
         node: &ClusterNode,
         has_tables: bool,
+        goodbyes: Goodbyes,
     ) -> Self {
         let joint = settings.store.as_deref().and_then(AnyStore::joint);
         let siblings = joint.map(|store| store.sharing().of(node.runtime().incarnation().raw()));
@@ -71,7 +73,7 @@ impl Host {
             servers: Servers::default(),
             health: Health::new(kind, node.runtime()),
             commits: CommitStatus::default(),
-            terms: Terms::new(node),
+            terms: Terms::new(goodbyes),
             tables: Tables::new(has_tables),
         }
     }

@@ -86,6 +86,13 @@ impl Interruptions {
         self.all.saturating_add(self.departures)
     }
 
+    /// Whether it must run apart from other such work, so that slow work is not parked with what ends its nodes.
+    ///
+    /// That is slow, and a rolling restart must not cause it. So a departure weighs less than a crash, as it does for parking.
+    pub(crate) const fn is_suspect(self) -> bool {
+        self.all.saturating_add(self.departures / (DEPARTURES_MAX / ALL_MAX)) >= SUSPECT_FROM
+    }
+
     pub(crate) const fn is_parked(self) -> bool {
         self.sudden >= SUDDEN_MAX || self.all >= ALL_MAX || self.departures >= DEPARTURES_MAX
     }
@@ -98,6 +105,8 @@ impl Interruptions {
     }
 }
 
+/// One crash meets all work that is under way.
+const SUSPECT_FROM: u8 = 2;
 /// A kill would have to meet the first milliseconds of the same work in two of its attempts.
 const SUDDEN_MAX: u8 = 2;
 /// A kill would have to meet so many attempts of the same work in a row.
@@ -132,6 +141,16 @@ mod tests {
 
         let parked = (0..15).fold(Interruptions::default(), |it, node| it.begun(node).closed(|_| Fate::Left));
         assert_eq!(parked.closed(|_| Fate::Runs), parked);
+    }
+
+    #[test]
+    fn two_crashes_or_six_departures_make_work_suspect() {
+        let after = |fates: &[Fate]| {
+            fates.iter().fold(Interruptions::default(), |it, fate| it.waiting(7).closed(|_| *fate))
+        };
+        assert!(!after(&[Fate::Lost]).is_suspect() && after(&[Fate::Lost; 2]).is_suspect());
+        assert!(!after(&[Fate::Left; 5]).is_suspect() && after(&[Fate::Left; 6]).is_suspect());
+        assert!(after(&[Fate::Left, Fate::Lost, Fate::Left, Fate::Left]).is_suspect());
     }
 
     #[test]

@@ -134,8 +134,10 @@ impl Service {
 
         // A handler can send only to a kind that the store has, so all are there before any handler runs.
         let mut prepared = Vec::new();
-        for kind in kinds {
-            prepared.push(kind.prepare(node).await?);
+        // Collected first, so that each kind notes goodbyes while those before it wait.
+        let preparations = Vec::from_iter(kinds.into_iter().map(|kind| kind.prepare(node)));
+        for preparation in preparations {
+            prepared.push(preparation.await?);
         }
 
         wait_for_shards(&Prepared::start_all(prepared).await?).await;

@@ -21,6 +21,7 @@ use crate::host::projections::first_build::bring_up_to_date;
 use crate::host::projections::projector;
 use crate::host::settings::Settings;
 use crate::host::store_wait::wait_for_store;
+use crate::host::terms::goodbyes::Goodbyes;
 use crate::host::upkeep::keep_up;
 use crate::placement::{Layout, balancer_name, projection_group, query_servers_group};
 use crate::time::sleep;
@@ -39,9 +40,10 @@ impl Prepared {
         layout: Layout,
         settings: Settings,
         activate: Activate,
+        goodbyes: Goodbyes,
     ) -> Result<Self, HostError> {
         let has_tables = prepare_tables(node, kind, layout, &settings).await?;
-        let host = Arc::new(Host::new(kind, layout, settings, node, has_tables));
+        let host = Arc::new(Host::new(kind, layout, settings, node, has_tables, goodbyes));
 
         // A node that cannot commit would take shards from hosts that can.
         wait_for_store(node, kind, &host.settings, || Box::pin(probe_all(&host))).await?;

@@ -31,7 +31,7 @@ pub(crate) struct Care {
 #[derive(Default)]
 pub(crate) struct Turns {
     queue: Mutex<()>,
-    /// For the whole attempt of work that was interrupted again and again.
+    /// For the whole attempt of work that [is suspect](Interruptions::is_suspect).
     suspects: Mutex<()>,
 }
 
@@ -117,13 +117,12 @@ pub(crate) async fn in_turn<F: Future>(
 ) -> F::Output {
     let host = &term.host;
     let mut suspect = None;
-    if interruptions.count() > 1 {
-        suspect = Some(host.terms.turns.suspects.lock().await);
-    }
-
     let turn = if interruptions.count() > 0 {
         // If something else ends each node right after its claims, this is not blamed for it again.
         sleep(&host.runtime, host.jittered(SUSPECT_PAUSE, 2)).await;
+        if interruptions.is_suspect() {
+            suspect = Some(host.terms.turns.suspects.lock().await);
+        }
         Some(Turn::take(host).await)
     } else {
         let left = term.care.map_or(Duration::ZERO, |care| care.until.saturating_duration_since(host.now()));

@@ -2,7 +2,7 @@
 
 pub(crate) mod care;
 pub(crate) mod direct;
-mod goodbyes;
+pub(crate) mod goodbyes;
 pub(crate) mod job;
 pub(crate) mod resumed;
 pub(crate) mod spans;
@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use regatta::ClusterNode;
 use tokio::sync::Notify;
 
 use self::care::Turns;
@@ -38,14 +37,14 @@ pub(crate) struct Terms {
 }
 
 impl Terms {
-    pub(crate) fn new(node: &ClusterNode) -> Self {
+    pub(crate) fn new(goodbyes: Goodbyes) -> Self {
         Self {
             open: Mutex::default(),
             unopened: Unopened::default(),
             alarm: Notify::new(),
             waiters: Waiters::default(),
             turns: Turns::default(),
-            goodbyes: Mutex::new(Goodbyes::new(node)),
+            goodbyes: Mutex::new(goodbyes),
             earliest_due_us: 0.into(),
         }
     }

@@ -1,15 +1,21 @@
 //! Work whose commits fail, on nodes that then leave or are cut off. A few such ends must not park it for good.
 //!
-//! The argument `work` of the members says whether it is a message, an effect or a timer.
+//! If the members have the argument `work`, it says whether it is a message, an effect or a timer.
 
+use std::time::Duration;
+
+use futures_util::future::join;
 use regatta::always;
 use regatta_entities::store::OutboxStore;
 use tokio::time::sleep;
 
 use crate::simulated::rig::mail::{Attempts, with_webhooks};
-use crate::simulated::rig::pad::{Do, Pad, has_notes, note, send, tell};
+use crate::simulated::rig::pad::{Do, HOUR, Pad, has_notes, note, send, tell};
 use crate::simulated::rig::{Rig, ms};
 use crate::simulated::way::RefusedWork;
+
+/// An effect that takes longer than a node of these tests owns its shard.
+const SLOW: Duration = Duration::from_secs(10);
 
 pub(super) async fn graceful_ends(rig: Rig) {
     for node in 1..=3 {
@@ -38,6 +44,19 @@ pub(super) async fn graceful_ends(rig: Rig) {
     is_done_after(&rig, 5_000, notes).await;
 }
 
+/// Each next host still waits for its store when the owner says goodbye.
+pub(super) async fn starting_hosts(rig: Rig) {
+    host(&rig, 1).await;
+    let notes = begin_work(&rig).await;
+    for next in 2..=5 {
+        join(leave_without_store(&rig), host(&rig, next)).await;
+        sleep(ms(4_000)).await;
+    }
+
+    *rig.faults.refused_work.lock() = RefusedWork::None;
+    is_done_after(&rig, 5_000, notes).await;
+}
+
 /// To the next owner, this looks like a handler that makes `main` return, or that hangs until its node is stopped.
 pub(super) async fn endless_departures(rig: Rig) {
     host(&rig, 1).await;
@@ -51,6 +70,42 @@ pub(super) async fn endless_departures(rig: Rig) {
     *rig.faults.refused_work.lock() = RefusedWork::None;
     sleep(ms(6_000)).await;
     rig.shows("entity waiting pad", &["parked", "15 nodes have ended"]).await;
+}
+
+/// A rolling restart that does not wait for the effects.
+pub(super) async fn slow_effects(rig: Rig) {
+    host(&rig, 1).await;
+    tell(&rig.caller(), "k", Do::Webhooks(12, SLOW)).await;
+    for next in 2..=6 {
+        host(&rig, next).await;
+        // Each has begun again by then, and none has ended.
+        sleep(ms(5_000)).await;
+        leave_without_store(&rig).await;
+    }
+
+    sleep(SLOW + ms(6_000)).await;
+    same!(rig.store.backlog(99).await, Ok(0), "effects that restarts have cut off run side by side");
+}
+
+/// Each attempt of the effect of `culprit` makes its node leave.
+pub(super) async fn slow_neighbours(rig: Rig) {
+    let attempts = Attempts::default();
+    let host = async |node| rig.host_on(node, with_webhooks(rig.builder(node).shards(1), &attempts)).await;
+    host(1).await;
+    tell(&rig.caller(), "k", Do::Webhooks(3, SLOW)).await;
+    tell(&rig.caller(), "culprit", Do::Webhooks(1, HOUR)).await;
+    for next in (2..rig.nodes.len()).chain([0]) {
+        host(next).await;
+        while !attempts.lock().drain(..).any(|(key, _)| key == "culprit") {
+            sleep(ms(100)).await;
+        }
+        sleep(ms(1_000)).await;
+        leave_without_store(&rig).await;
+    }
+
+    sleep(4 * SLOW).await;
+    rig.shows("entity waiting pad", &["culprit", "parked"]).await;
+    same!(rig.store.backlog(99).await, Ok(1), "slow effects are not parked with one that ends their nodes");
 }
 
 /// The file restarts another node again and again, until the state `flooded`.

@@ -94,17 +94,31 @@ impl ClusterNode {
             report
         }
     }
+
+    /// The time until the deadline of [`leave`](Self::leave), or `None` if the node was not told to leave. It is zero after the
+    /// deadline.
+    #[must_use]
+    pub fn time_to_leave(&self) -> Option<Duration> {
+        let core = self.core();
+        let deadline = (*core.life.leave_deadline.lock())?;
+        Some(deadline.saturating_duration_since(core.runtime.clock().now()))
+    }
 }
 
 impl Core {
     /// Starts to leave. Of several deadlines, the earliest applies.
     pub(crate) fn leave(self: &Arc<Self>, deadline: Duration) -> oneshot::Receiver<LeaveReport> {
+        let until = self.runtime.clock().now() + deadline.min(NEVER);
+        // First, so that those who see the node leave can ask for it.
+        {
+            let mut earliest = self.life.leave_deadline.lock();
+            *earliest = Some(earliest.map_or(until, |earlier| earlier.min(until)));
+        }
         if self.begin_to_leave() {
             tracing::info!(node = %self.id.name, ?deadline, "leaving the cluster");
         }
         self.runtime.leave_all_groups();
 
-        let until = self.runtime.clock().now() + deadline.min(NEVER);
         let (done, report) = oneshot::channel();
         let core = self.clone();
         self.run_boxed(Box::pin(async move {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use regatta_proto::id::{Name, Pid};
@@ -28,6 +29,8 @@ pub(crate) struct Life {
     stage: Progress<Stage>,
     /// For the loop, which asks at every turn.
     is_closing: AtomicBool,
+    /// The earliest deadline with which it was told to leave.
+    pub(crate) leave_deadline: Mutex<Option<Instant>>,
     /// Whether the node looks for others, and so is not meant to be alone.
     pub(crate) has_discovery: AtomicBool,
     /// Whether it has been ready. From then on, the names of a new peer are not waited for.

@@ -174,9 +174,9 @@ struct Listed<'a>(&'a Due);
 
 impl<'a> Listed<'a> {
     fn new(due: &'a Due, effect: &AnyEffect, stored: StoredEffect) -> Self {
-        let ends_us = unix_us_in(&due.term.host.runtime, effect.timeout);
+        let ends = due.term.host.now() + effect.timeout;
         let attempt =
-            RunningAttempt { name: effect.name, effect: stored, process: None, ends_us, moved_to: None };
+            RunningAttempt { name: effect.name, effect: stored, process: None, ends, moved_to: None };
         due.term.attempts.lock().insert(due.row.key.clone(), attempt);
         Self(due)
     }

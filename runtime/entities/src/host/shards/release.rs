@@ -1,7 +1,8 @@
 //! Gives a shard up in order, so that its next owner need not take [care](crate::host::terms::care), and repeats no effect.
 //!
-//! Calls must not wait for an attempt of an effect. So the release puts the row of a running attempt off until its timeout. The
-//! attempt goes on here, and its outcome goes to the next owner. Only the last host keeps its shard until the attempts have ended.
+//! Calls must not wait for an attempt of an effect. So the release puts the row of a running attempt off until its timeout, or
+//! until this node has left. The attempt goes on here, and its outcome goes to the next owner. Only the last host keeps its shard
+//! until the attempts have ended.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -113,13 +114,14 @@ async fn commit_release(term: &Arc<Term>) {
         owner.has_released = true;
     }
 
-    // The next owner would take a later time for that of a clock that is ahead.
-    let latest_us = unix_us_in(&term.host.runtime, PUT_OFF_MAX);
+    let host = &term.host;
+    let time_to_leave = host.node.time_to_leave().unwrap_or(Duration::MAX);
     let mut writes = Vec::new();
     // An owner of release 0.1.3 takes no outcome, so it had better try again at once.
-    let can_hand_over = term.host.older_host().is_none();
+    let can_hand_over = host.older_host().is_none();
     for (key, attempt) in term.attempts.lock().iter_mut().filter(|_| can_hand_over) {
-        let due_us = latest_us.min(attempt.ends_us.saturating_add(OUTCOME_TIME.as_micros() as u64));
+        let runs_for = attempt.ends.saturating_duration_since(host.now()).min(time_to_leave);
+        let due_us = unix_us_in(&host.runtime, PUT_OFF_MAX.min(runs_for + OUTCOME_TIME));
         let moved = attempt.effect.key(attempt.name, due_us);
         if moved != *key {
             writes.push(term.write(Table::Effects, key.clone(), None));
@@ -137,5 +139,5 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 const COMMIT_WITHIN: Duration = Duration::from_secs(1);
 /// For the outcome of an attempt to reach the next owner, which may not have the shard yet.
 pub(crate) const OUTCOME_TIME: Duration = Duration::from_secs(5);
-/// Below twice the longest pause of an effect.
+/// Below twice the longest pause of an effect. The next owner would take a later time for that of a clock that is ahead.
 const PUT_OFF_MAX: Duration = Duration::from_secs(100);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use regatta::Pid;
@@ -51,8 +52,8 @@ pub(crate) struct RunningAttempt {
     pub(crate) name: &'static str,
     pub(crate) effect: StoredEffect,
     pub(crate) process: Option<Pid>,
-    /// When it passes its timeout.
-    pub(crate) ends_us: u64,
+    /// When it passes its timeout. The wall clock may be corrected before that.
+    pub(crate) ends: Instant,
     /// The new key of its row, once the shard was released.
     pub(crate) moved_to: Option<Vec<u8>>,
 }

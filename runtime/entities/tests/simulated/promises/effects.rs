@@ -12,7 +12,7 @@ use regatta_entities::transfer::{export, import};
 use tokio::time::{Instant, sleep};
 
 use crate::simulated::rig::mail::{Attempts, take_counts, with_mail, with_texts, with_webhooks};
-use crate::simulated::rig::pad::{Do, HOUR, Mail, Pad, has_notes, has_text, send, tell};
+use crate::simulated::rig::pad::{Do, HOUR, Mail, Pad, Webhook, has_notes, has_text, send, tell};
 use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn turns(rig: Rig) {
@@ -113,6 +113,37 @@ pub(super) async fn leave(rig: Rig) {
 }
 
 /// After a crash, the work that waits in a shard takes turns.
+pub(super) async fn outlasted_leave(rig: Rig) {
+    let attempts = begin_endless_attempt(&rig).await;
+    rig.nodes[1].leave(ms(2_000)).await;
+    sleep(ms(4_500)).await;
+    same!(attempts.lock().len(), 1, "an attempt has 5 s to end after its node has left");
+    sleep(ms(2_000)).await;
+    same!(attempts.lock().len(), 2, "an attempt that outlasts the deadline of its node is repeated soon");
+}
+
+/// The clock of node 1 is ahead until the state `begun`.
+pub(super) async fn corrected_clock(rig: Rig) {
+    let attempts = begin_endless_attempt(&rig).await;
+    rig.setup().report_state("begun", true);
+    sleep(ms(1_000)).await;
+
+    let _left = rig.nodes[1].leave(HOUR);
+    sleep(ms(1_000)).await;
+    rig.nodes[1].shutdown();
+    sleep(Webhook::TIMEOUT + ms(5_000)).await;
+    same!(attempts.lock().len(), 2, "a clock that was ahead does not delay the repeat of an attempt");
+}
+
+/// The attempt runs on node 1, and node 0 can take its shard.
+async fn begin_endless_attempt(rig: &Rig) -> Attempts {
+    let attempts = Attempts::default();
+    rig.host_on(1, with_webhooks(rig.builder(1).shards(1), &attempts)).await;
+    tell(&rig.caller(), "k", Do::Webhooks(1, HOUR)).await;
+    rig.host_on(0, with_webhooks(rig.builder(0).shards(1), &attempts)).await;
+    attempts
+}
+
 pub(super) async fn deadline(mut rig: Rig) {
     rig.shards = 1;
     let attempts = Attempts::default();

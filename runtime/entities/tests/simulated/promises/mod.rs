@@ -68,6 +68,8 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "rate" => |rig| Box::pin(effects::rate(rig)),
         "pauses" => |rig| Box::pin(effects::pauses(rig)),
         "leave" => |rig| Box::pin(effects::leave(rig)),
+        "outlasted-leave" => |rig| Box::pin(effects::outlasted_leave(rig)),
+        "corrected-clock" => |rig| Box::pin(effects::corrected_clock(rig)),
         "deadline" => |rig| Box::pin(effects::deadline(rig)),
         "restore" => |rig| Box::pin(effects::restore(rig)),
         "retry" => |rig| Box::pin(waiting::retry(rig)),

@@ -19,26 +19,47 @@ const DISCONNECTED_AFTER: Duration = Duration::from_secs(4);
 
 /// Starts the fault at one node.
 pub(super) async fn start(session: &Arc<Session>, node: &str) -> Result<(), NodeError> {
+    let is_paused = issue_short_certificate(session, node).await?;
+    let (watcher, node) = (session.clone(), node.to_owned());
+    session.cluster.spawn(async move {
+        if let Err(error) = disconnect(&watcher, &node, is_paused).await {
+            tracing::warn!(%node, %error, "a peer may still accept a certificate that was to expire");
+        }
+    });
+    Ok(())
+}
+
+/// Returns whether the node is paused, so that it may miss the certificate.
+async fn issue_short_certificate(session: &Session, node: &str) -> Result<bool, NodeError> {
     let cluster = &session.cluster;
     cluster.renew(node, Some(EXPIRES_AFTER)).await?;
     let is_paused = cluster.paused().iter().any(|paused| paused == node);
-    cluster.spawn(revoke_if_missed(session.clone(), node.to_owned(), is_paused));
 
     // The new certificate must not free a node that is revoked.
-    let is_revoked = session.faults.latest_like(NodeFault::Revoke, node).is_some();
-    if is_revoked { cluster.revoke(node).await } else { Ok(()) }
+    if session.faults.latest_like(NodeFault::Revoke, node).is_some() {
+        cluster.revoke(node).await?;
+    }
+    Ok(is_paused)
 }
 
-async fn revoke_if_missed(session: Arc<Session>, node: String, was_paused: bool) {
-    sleep(DISCONNECTED_AFTER).await;
-    if session.faults.latest_like(NodeFault::Expire, &node).is_none() {
-        return;
-    }
+/// Sees to it that no peer goes on with an earlier certificate of the node.
+async fn disconnect(session: &Session, node: &str, mut was_paused: bool) -> Result<(), NodeError> {
+    let cluster = &session.cluster;
+    let is_to_expire = |node: &str| session.faults.latest_like(NodeFault::Expire, node).is_some();
+    loop {
+        sleep(DISCONNECTED_AFTER).await;
+        let is_connected = cluster.views().any(|(_, view)| view.connections.iter().any(|peer| peer == node));
+        if !is_to_expire(node) || !(was_paused || is_connected) {
+            return Ok(());
+        }
+        cluster.revoke_replaced(node).await?;
 
-    let is_connected = session.cluster.views().any(|(_, view)| view.connections.contains(&node));
-    if (was_paused || is_connected)
-        && let Err(error) = session.cluster.revoke_replaced(&node).await
-    {
-        tracing::warn!(%node, %error, "a peer may still accept a certificate that was to expire");
+        // A peer whose own certificate has expired cannot load the revocation, so it needs another chance.
+        let has_expired_peer =
+            cluster.nodes().iter().any(|peer| peer.name != node && is_to_expire(&peer.name));
+        if !has_expired_peer || !is_to_expire(node) {
+            return Ok(());
+        }
+        was_paused = issue_short_certificate(session, node).await?;
     }
 }

@@ -10,6 +10,9 @@ use super::injector::{FaultInjector, rule_of};
 use crate::run::session::{FaultRecord, Session, StepError, finding};
 use crate::world::runs_programs;
 
+/// Stands for each fault of the kind `clock`.
+const ANY_CLOCK: NodeFault = NodeFault::Clock { offset_ms: 0, drift: 0.0 };
+
 /// Whether the end of a fault starts nodes. Such faults end last: their nodes would dial into the others, and delay their end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ending {
@@ -116,7 +119,8 @@ impl FaultInjector {
             NodeFault::SyncError { restarts } => self.repair_disk(node, DiskFault::SyncError, restarts).await,
             NodeFault::CpuHog if runs => cluster.tell(node, NodeCommand::Hog { on: false }).await,
             NodeFault::Clock { .. } if runs => {
-                cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await
+                cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
+                cluster.repeat_renewal(node).await
             }
             NodeFault::Expire | NodeFault::Revoke => self.renew(node).await,
             NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await,
@@ -143,7 +147,11 @@ impl FaultInjector {
     /// Gives a node a valid certificate, and starts it if it has waited for that.
     async fn renew(&self, node: &str) -> Result<(), NodeError> {
         let cluster = &self.session.cluster;
-        cluster.renew(node, None).await?;
+        if self.session.faults.latest_like(ANY_CLOCK, node).is_some() {
+            cluster.renew_under_wrong_clock(node).await?;
+        } else {
+            cluster.renew(node, None).await?;
+        }
         if cluster.awaits_certificate(node) { self.start_after_fault(&[node]).await } else { Ok(()) }
     }
 

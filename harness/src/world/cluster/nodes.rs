@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) identity_folders: Vec<tempfile::TempDir>,
     /// The nodes that were to start at the end of a fault, and could not with their certificate.
     pub(super) awaiting_certificate: BTreeSet<String>,
+    /// The nodes that have got a certificate while their clock was wrong, and may have refused it.
+    pub(super) unsure_renewals: BTreeSet<String>,
     pub(super) running: BTreeMap<String, Running>,
     /// The commands that wait for each paused node. If they were sent at once, the node would run them in any order.
     pub(super) deferred: BTreeMap<String, VecDeque<NodeCommand>>,
@@ -72,6 +74,7 @@ impl Cluster {
             identities: Identities::new(context.clone()),
             identity_folders: Vec::new(),
             awaiting_certificate: BTreeSet::new(),
+            unsure_renewals: BTreeSet::new(),
             running: BTreeMap::new(),
             deferred: BTreeMap::new(),
             stopping: BTreeMap::new(),

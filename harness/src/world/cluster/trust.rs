@@ -19,6 +19,29 @@ impl Cluster {
         self.send_identity(name).await
     }
 
+    /// Gives a node a new certificate, which it may refuse until [`repeat_renewal`](Self::repeat_renewal).
+    ///
+    /// # Errors
+    /// If it has a shared key.
+    pub(crate) async fn renew_under_wrong_clock(&self, name: &str) -> Result<(), NodeError> {
+        {
+            let mut state = self.state.lock();
+            state.identities.issue(name, None).map_err(no_identity(name))?;
+            state.unsure_renewals.insert(name.to_owned());
+        }
+        let _refused = self.send_identity(name).await;
+        Ok(())
+    }
+
+    /// Sends a node its identity again, if it has got one while its clock was wrong.
+    ///
+    /// # Errors
+    /// If it refuses the certificate.
+    pub(crate) async fn repeat_renewal(&self, name: &str) -> Result<(), NodeError> {
+        let is_unsure = self.state.lock().unsure_renewals.remove(name);
+        if is_unsure { self.send_identity(name).await } else { Ok(()) }
+    }
+
     /// Revokes the certificates of a node, and tells all other nodes.
     ///
     /// # Errors

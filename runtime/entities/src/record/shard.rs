@@ -48,7 +48,7 @@ pub(crate) struct Owner {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Succession {
     owner: Option<u64>,
-    /// The latest owners that have outlived their terms, the oldest first. No work of the shard has ended them.
+    /// The latest owners that have outlived their terms or have left in order, the oldest first.
     survivors: Vec<u64>,
 }
 
@@ -87,11 +87,16 @@ impl Succession {
     /// The succession once `node` has claimed the shard. `has_survived` is asked about the previous owner.
     pub(crate) fn followed_by(&self, node: u64, has_survived: impl FnOnce(u64) -> bool) -> Self {
         let mut survivors = self.survivors.clone();
-        survivors.extend(self.owner.filter(|previous| has_survived(*previous)));
+        survivors.extend(self.owner.filter(|owner| !self.has_survivor(*owner) && has_survived(*owner)));
         // The new term may still end it.
         survivors.retain(|survivor| *survivor != node);
         survivors.drain(..survivors.len().saturating_sub(SURVIVORS_MAX));
         Self { owner: Some(node), survivors }
+    }
+
+    /// Notes that the owner leaves in order, for a next owner that will not have heard its goodbye.
+    pub(crate) fn note_departure(&mut self) {
+        self.survivors.extend(self.owner);
     }
 
     pub(crate) fn has_survivor(&self, node: u64) -> bool {

@@ -4,6 +4,7 @@
 //! until this node has left. The attempt goes on here, and its outcome goes to the next owner. Only the last host keeps its shard
 //! until the attempts have ended.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -73,12 +74,16 @@ impl Server for Releaser {
     async fn cast(&mut self, (): (), ctx: &mut Context) -> Next {
         let term = &self.term;
         let host = &term.host;
+        let mut may_release = pin!(self.until_releasable());
         tokio::select! {
             biased;
-            () = self.release.drained.notified() => {}
-            () = self.until(|| term.is_over()) => {}
+            () = &mut may_release => {}
+            () = self.until_leaving_for_a_while() => {
+                // The deadline may come before the release, and no other host may outlive this one.
+                note_departure(term).await;
+                may_release.await;
+            }
         }
-        self.until(|| term.is_over() || term.attempts.lock().is_empty() || host.has_other_hosts()).await;
 
         tokio::select! {
             biased;
@@ -94,6 +99,22 @@ impl Server for Releaser {
 }
 
 impl Releaser {
+    async fn until_releasable(&self) {
+        let term = &self.term;
+        tokio::select! {
+            biased;
+            () = self.release.drained.notified() => {}
+            () = self.until(|| term.is_over()) => {}
+        }
+        self.until(|| term.is_over() || term.attempts.lock().is_empty() || term.host.has_other_hosts()).await;
+    }
+
+    async fn until_leaving_for_a_while(&self) {
+        let host = &self.term.host;
+        self.until(|| host.node.time_to_leave().is_some()).await;
+        sleep(&host.runtime, NOTE_AFTER).await;
+    }
+
     async fn until(&self, holds: impl Fn() -> bool) {
         while !holds() {
             sleep(&self.term.host.runtime, LOOK_EVERY).await;
@@ -105,6 +126,17 @@ impl Releaser {
 impl Drop for Releaser {
     fn drop(&mut self) {
         self.release.is_done.store(true, Ordering::SeqCst);
+    }
+}
+
+async fn note_departure(term: &Arc<Term>) {
+    if let Some(owner) = &mut term.notes.lock().owner {
+        owner.succession.note_departure();
+    }
+    tokio::select! {
+        biased;
+        _ = term.commit_record(Vec::new()) => {}
+        () = sleep(&term.host.runtime, COMMIT_WITHIN) => {}
     }
 }
 
@@ -135,6 +167,8 @@ async fn commit_release(term: &Arc<Term>) {
 
 /// Short against an attempt of an effect.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Most shards are released by then, and need no second commit.
+const NOTE_AFTER: Duration = Duration::from_millis(100);
 /// Callers wait for this, and a release that is lost only makes the next owner take care.
 const COMMIT_WITHIN: Duration = Duration::from_secs(1);
 /// For the outcome of an attempt to reach the next owner, which may not have the shard yet.

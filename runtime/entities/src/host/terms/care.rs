@@ -35,9 +35,10 @@ pub(crate) struct Turns {
     suspects: Mutex<()>,
 }
 
-/// The right to be the only careful work of the node. The kinds of a node share it through a local name.
+/// The right to be the only careful work of the node, or its only suspect. The kinds of a node share it through a local name.
 struct Turn<'a> {
     host: &'a Host,
+    name: &'static str,
     holder: Pid,
     _queue: MutexGuard<'a, ()>,
 }
@@ -121,7 +122,7 @@ pub(crate) async fn in_turn<F: Future>(
         // If something else ends each node right after its claims, this is not blamed for it again.
         sleep(&host.runtime, host.jittered(SUSPECT_PAUSE, 2)).await;
         if interruptions.is_suspect() {
-            suspect = Some(host.terms.turns.suspects.lock().await);
+            suspect = Some(Turn::take_as_suspect(host).await);
         }
         Some(Turn::take(host).await)
     } else {
@@ -170,19 +171,27 @@ pub(crate) async fn noted_attempt<T, N: Future<Output = bool>>(
 
 impl<'a> Turn<'a> {
     async fn take(host: &'a Host) -> Self {
-        let queue = host.terms.turns.queue.lock().await;
+        Self::wait_for(host, &host.terms.turns.queue, TURN_NAME, TURN_POLL).await
+    }
+
+    async fn take_as_suspect(host: &'a Host) -> Self {
+        Self::wait_for(host, &host.terms.turns.suspects, SUSPECT_NAME, SUSPECT_POLL).await
+    }
+
+    async fn wait_for(host: &'a Host, queue: &'a Mutex<()>, name: &'static str, poll: Duration) -> Self {
+        let queue = queue.lock().await;
         let holder = *host.servers.peer.get().expect("it starts before any shard");
         // Any other error means that the host has ended.
-        while matches!(host.runtime.register(TURN_NAME, holder), Err(RegisterError::Taken { .. })) {
-            sleep(&host.runtime, TURN_POLL).await;
+        while matches!(host.runtime.register(name, holder), Err(RegisterError::Taken { .. })) {
+            sleep(&host.runtime, poll).await;
         }
-        Self { host, holder, _queue: queue }
+        Self { host, name, holder, _queue: queue }
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        self.host.runtime.unregister(TURN_NAME, self.holder);
+        self.host.runtime.unregister(self.name, self.holder);
     }
 }
 
@@ -203,3 +212,6 @@ const SUSPECT_PAUSE: Duration = Duration::from_secs(2);
 /// Shorter than a commit, so that the kinds of a node alternate.
 const TURN_POLL: Duration = Duration::from_millis(1);
 const TURN_NAME: &str = "entity-turn";
+/// Short against the slow work for which suspects wait.
+const SUSPECT_POLL: Duration = Duration::from_millis(50);
+const SUSPECT_NAME: &str = "entity-suspect";

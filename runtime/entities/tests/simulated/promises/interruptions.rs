@@ -9,6 +9,7 @@ use regatta::always;
 use regatta_entities::store::OutboxStore;
 use tokio::time::sleep;
 
+use crate::simulated::rig::jar::{Build, Jar, Order};
 use crate::simulated::rig::mail::{Attempts, with_webhooks};
 use crate::simulated::rig::pad::{Do, HOUR, Pad, has_notes, note, send, tell};
 use crate::simulated::rig::{Rig, ms};
@@ -72,6 +73,18 @@ pub(super) async fn endless_departures(rig: Rig) {
     rig.shows("entity waiting pad", &["parked", "15 nodes have ended"]).await;
 }
 
+/// The only host is replaced again and again, and no deadline is long enough for the effect.
+pub(super) async fn only_host(rig: Rig) {
+    host(&rig, 1).await;
+    tell(&rig.caller(), "k", Do::Webhooks(1, SLOW)).await;
+    for next in 2..=8 {
+        sleep(ms(4_000)).await;
+        rig.nodes[next - 1].leave(ms(2_000)).await;
+        host(&rig, next).await;
+    }
+    is_done_after(&rig, 15_000, "").await;
+}
+
 /// A rolling restart that does not wait for the effects.
 pub(super) async fn slow_effects(rig: Rig) {
     host(&rig, 1).await;
@@ -87,23 +100,30 @@ pub(super) async fn slow_effects(rig: Rig) {
     same!(rig.store.backlog(99).await, Ok(0), "effects that restarts have cut off run side by side");
 }
 
-/// Each attempt of the effect of `culprit` makes its node leave.
+/// Each attempt of the effect of `culprit` makes its node leave. The argument `neighbour` is the kind of the slow effects.
 pub(super) async fn slow_neighbours(rig: Rig) {
     let attempts = Attempts::default();
-    let host = async |node| rig.host_on(node, with_webhooks(rig.builder(node).shards(1), &attempts)).await;
+    let host = async |node| {
+        let jars = rig.host_on(node, Build::First.set(rig.builder(node).shards(1)));
+        join(jars, rig.host_on(node, with_webhooks(rig.builder(node).shards(1), &attempts))).await;
+    };
     host(1).await;
-    tell(&rig.caller(), "k", Do::Webhooks(3, SLOW)).await;
+    if rig.setup().text("neighbour") == Some("jar") {
+        rig.caller::<Jar>().call("k", Order::Ring(SLOW)).await.expect("it has a host");
+    } else {
+        tell(&rig.caller(), "k", Do::Webhooks(3, SLOW)).await;
+    }
     tell(&rig.caller(), "culprit", Do::Webhooks(1, HOUR)).await;
-    for next in (2..rig.nodes.len()).chain([0]) {
-        host(next).await;
+    // The first end is not counted, and 15 more park the culprit.
+    for next in 2..=17 {
         while !attempts.lock().drain(..).any(|(key, _)| key == "culprit") {
             sleep(ms(100)).await;
         }
         sleep(ms(1_000)).await;
-        leave_without_store(&rig).await;
+        join(leave_without_store(&rig), host(next)).await;
     }
 
-    sleep(4 * SLOW).await;
+    sleep(5 * SLOW).await;
     rig.shows("entity waiting pad", &["culprit", "parked"]).await;
     same!(rig.store.backlog(99).await, Ok(1), "slow effects are not parked with one that ends their nodes");
 }

@@ -53,6 +53,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "slow-effects" => |rig| Box::pin(interruptions::slow_effects(rig)),
         "slow-neighbours" => |rig| Box::pin(interruptions::slow_neighbours(rig)),
         "starting-hosts" => |rig| Box::pin(interruptions::starting_hosts(rig)),
+        "only-host" => |rig| Box::pin(interruptions::only_host(rig)),
         "many-events" => |rig| Box::pin(interruptions::many_events(rig)),
         "cut-off" => |rig| Box::pin(interruptions::cut_off(rig)),
         "neighbours" => |rig| Box::pin(messages::neighbours(rig)),

@@ -29,7 +29,9 @@ impl Cluster {
             state.identities.issue(name, None).map_err(no_identity(name))?;
             state.unsure_renewals.insert(name.to_owned());
         }
-        let _refused = self.send_identity(name).await;
+        if let Err(error) = self.send_identity(name).await {
+            tracing::warn!(node = name, %error, "a new certificate is refused, and is sent again when the clock is right");
+        }
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! The fault `expire`.
 //!
 //! A certificate cannot be shortened, so the node gets a new one that is about to expire. A node that is paused or cut off
-//! meanwhile misses that one, and would go on with the earlier one. The earlier ones are then revoked.
+//! until it has expired would go on with its earlier certificates, so those are then revoked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,8 @@ const DISCONNECTED_AFTER: Duration = Duration::from_secs(4);
 /// Starts the fault at one node.
 pub(super) async fn start(session: &Arc<Session>, node: &str) -> Result<(), NodeError> {
     let is_paused = issue_short_certificate(session, node).await?;
-    let (watcher, node) = (session.clone(), node.to_owned());
+    let watcher = session.clone();
+    let node = node.to_owned();
     session.cluster.spawn(async move {
         if let Err(error) = disconnect(&watcher, &node, is_paused).await {
             tracing::warn!(%node, %error, "a peer may still accept a certificate that was to expire");
@@ -42,7 +43,7 @@ async fn issue_short_certificate(session: &Session, node: &str) -> Result<bool, 
     Ok(is_paused)
 }
 
-/// Sees to it that no peer goes on with an earlier certificate of the node.
+/// Keeps peers from going on with an earlier certificate of the node.
 async fn disconnect(session: &Session, node: &str, mut was_paused: bool) -> Result<(), NodeError> {
     let cluster = &session.cluster;
     let is_to_expire = |node: &str| session.faults.latest_like(NodeFault::Expire, node).is_some();

@@ -95,8 +95,8 @@ impl ClusterNode {
         }
     }
 
-    /// The time until the deadline of [`leave`](Self::leave), or `None` if the node was not told to leave. It is zero after the
-    /// deadline.
+    /// The time until the deadline of [`leave`](Self::leave), which is zero once that has passed. `None` before the node
+    /// begins to leave.
     #[must_use]
     pub fn time_to_leave(&self) -> Option<Duration> {
         let core = self.core();

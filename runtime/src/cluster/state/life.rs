@@ -29,7 +29,7 @@ pub(crate) struct Life {
     stage: Progress<Stage>,
     /// For the loop, which asks at every turn.
     is_closing: AtomicBool,
-    /// The earliest deadline with which it was told to leave.
+    /// The earliest deadline of all calls of `leave`.
     pub(crate) leave_deadline: Mutex<Option<Instant>>,
     /// Whether the node looks for others, and so is not meant to be alone.
     pub(crate) has_discovery: AtomicBool,

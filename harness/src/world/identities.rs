@@ -84,10 +84,17 @@ impl Identities {
         Ok(())
     }
 
-    /// Revokes all certificates of a node but its current one.
-    pub(super) fn revoke_replaced(&mut self, node: &str) {
-        let replaced = self.issued.get(node).into_iter().flat_map(|issued| issued.iter().rev().skip(1));
-        self.revoked.extend(replaced.map(|identity| (identity.certificate().serial, node.to_owned())));
+    /// Revokes all certificates of a node, except its current one while that is valid. Returns whether any was not revoked yet.
+    pub(super) fn revoke_outdated(&mut self, node: &str) -> bool {
+        let Some((current, replaced)) = self.issued.get(node).and_then(|issued| issued.split_last()) else {
+            return false;
+        };
+        let expired = current.check(self.now()).is_err().then_some(current);
+        let outdated = replaced.iter().chain(expired);
+
+        let before = self.revoked.len();
+        self.revoked.extend(outdated.map(|identity| (identity.certificate().serial, node.to_owned())));
+        self.revoked.len() > before
     }
 
     fn shared(&mut self, name: String) -> Result<Identity, StartError> {

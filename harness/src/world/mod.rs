@@ -32,7 +32,7 @@ mod previous;
 mod reach;
 mod support;
 
-pub(crate) use cluster::{Cluster, KeptNode, index_of};
+pub(crate) use cluster::{Cluster, Condition, KeptNode, Standing, index_of};
 pub(crate) use deadlock::unless_deadlocked;
 pub(crate) use docker::DockerRun;
 pub use docker::{DockerOptions, HostClock};

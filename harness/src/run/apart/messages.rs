@@ -89,14 +89,24 @@ struct WrittenFault {
     started: Duration,
     ended: Option<Duration>,
     nodes: Vec<String>,
+    released: BTreeSet<String>,
     counts: Counts,
 }
 
 impl Played {
     pub(super) fn of(report: RunReport) -> Self {
         let write = |(key, record, counts): &(Key, FaultRecord, Counts)| {
-            let FaultRecord { fault, origin, started, ended, nodes } = record.clone();
-            WrittenFault { key: *key, fault: fault.into(), origin, started, ended, nodes, counts: *counts }
+            let FaultRecord { fault, origin, started, ended, nodes, released } = record.clone();
+            WrittenFault {
+                key: *key,
+                fault: fault.into(),
+                origin,
+                started,
+                ended,
+                nodes,
+                released,
+                counts: *counts,
+            }
         };
         let nodes = report.artifacts.iter().flat_map(|artifacts| &artifacts.nodes);
         Self {
@@ -149,9 +159,13 @@ impl Played {
         artifacts
             .nodes
             .extend(self.nodes.into_iter().map(|(start, name)| (Incarnation::from_raw(start), name)));
-        for WrittenFault { key, fault, origin, started, ended, nodes, counts } in self.faults {
+        for WrittenFault { key, fault, origin, started, ended, nodes, released, counts } in self.faults {
             let fault = fault.into();
-            artifacts.faults.push((key, FaultRecord { fault, origin, started, ended, nodes }, counts));
+            artifacts.faults.push((
+                key,
+                FaultRecord { fault, origin, started, ended, nodes, released },
+                counts,
+            ));
         }
     }
 }

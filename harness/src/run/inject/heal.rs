@@ -6,12 +6,10 @@ use regatta_node::world::{ContainerChange, NodeCommand, NodeError};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
 
+use super::expire;
 use super::injector::{FaultInjector, rule_of};
 use crate::run::session::{FaultRecord, Session, StepError, finding};
-use crate::world::runs_programs;
-
-/// Stands for each fault of the kind `clock`.
-const ANY_CLOCK: NodeFault = NodeFault::Clock { offset_ms: 0, drift: 0.0 };
+use crate::world::{Condition, runs_programs};
 
 /// Whether the end of a fault starts nodes. Such faults end last: their nodes would dial into the others, and delay their end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,45 +49,51 @@ impl FaultInjector {
             cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
         }
 
-        let nodes = record.nodes.iter().map(String::as_str);
         match record.fault.kind {
             FaultKind::Nodes(fault, _) if fault.is_crash() => {
-                let is_due = |node: &&str| !cluster.is_running(node) && !self.has_crashed_since(key, node);
-                let down: Vec<&str> = nodes.filter(is_due).collect();
+                let down: Vec<&str> = record.held().filter(|node| !cluster.is_running(node)).collect();
                 self.start_after_fault(&down).await?;
             }
             // All at once, because a node may be busy for seconds with its start or its end.
             FaultKind::Nodes(fault, _) => {
-                let lifted = join_all(nodes.map(|node| self.lift(key, fault, node))).await;
+                let lifted = join_all(record.held().map(|node| self.lift(key, fault, node))).await;
                 lifted.into_iter().collect::<Result<(), _>>()?;
             }
             _ => {}
+        }
+
+        // The nodes of a crash have just dialed by themselves.
+        if Ending::of(&record) != Ending::Starts {
+            self.repeat_dials(key);
         }
         self.session.shared.touch();
         Ok(())
     }
 
-    /// Whether a later crash keeps the node down. An earlier one does not, because the node has run in between.
-    fn has_crashed_since(&self, key: Key, node: &str) -> bool {
-        let has_hit = |record: &FaultRecord| record.nodes.iter().any(|hit| hit == node);
-        let crashes =
-            self.session.faults.active_keys(|record| Ending::of(record) == Ending::Starts && has_hit(record));
-        crashes.into_iter().any(|other| other > key)
+    /// Lets the nodes that have started during a fault dial again, as nodes with a list of seeds do.
+    fn repeat_dials(&self, key: Key) {
+        for node in self.session.faults.take_started_nodes(key) {
+            let session = self.session.clone();
+            self.session.cluster.spawn(async move { session.cluster.repeat_missed_dials_of(&node).await });
+        }
     }
 
     /// Ends a fault at one node, unless that would undo another.
     async fn lift(&self, key: Key, fault: NodeFault, node: &str) -> Result<(), NodeError> {
         if let Some((other_key, other)) = self.latest_with_same_end(fault, node) {
-            let is_replaced = other_key < key && self.session.cluster.is_running(node);
-            return if is_replaced { self.return_to(node, other).await } else { Ok(()) };
+            return if other_key < key { self.return_to(node, other).await } else { Ok(()) };
+        }
+        if fault == NodeFault::Expire {
+            expire::note_end(&self.session, key, node);
         }
         self.undo_at(node, fault).await?;
 
         // Another may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.
-        if let Some((_, later)) = self.latest_with_same_end(fault, node).filter(|_| fault.of_disk().is_none())
+        if let Some((later_key, later)) =
+            self.latest_with_same_end(fault, node).filter(|_| fault.of_disk().is_none())
         {
             // The node may have ended since.
-            let _ended = self.apply(node, later).await;
+            let _ended = self.apply(later_key, node, later).await;
         }
         Ok(())
     }
@@ -108,22 +112,22 @@ impl FaultInjector {
 
     async fn undo_at(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
         let cluster = &self.session.cluster;
-        let runs = cluster.is_running(node);
+        let is_paused_by_step = self.session.faults.by_steps.lock().paused.contains(node);
         match fault {
-            NodeFault::Pause if runs => {
+            NodeFault::Pause if cluster.is_running(node) && !is_paused_by_step => {
                 // While this waits for its turn at the node, a step or another fault may end the node.
                 let _ended = cluster.pause(node, false).await;
                 Ok(())
             }
             NodeFault::DiskFull { restarts } => self.repair_disk(node, DiskFault::DiskFull, restarts).await,
             NodeFault::SyncError { restarts } => self.repair_disk(node, DiskFault::SyncError, restarts).await,
-            NodeFault::CpuHog if runs => cluster.tell(node, NodeCommand::Hog { on: false }).await,
-            NodeFault::Clock { .. } if runs => {
-                cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
+            NodeFault::CpuHog => cluster.end_condition(node, Condition::CpuHog).await,
+            NodeFault::Clock { .. } => {
+                cluster.end_condition(node, Condition::ANY_CLOCK).await?;
                 cluster.repeat_renewal(node).await
             }
             NodeFault::Expire | NodeFault::Revoke => self.renew(node).await,
-            NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await,
+            NodeFault::Hostile => cluster.end_condition(node, Condition::Hostile).await,
             NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await,
             NodeFault::CpuLimit { .. } => cluster.restore_container(node, ContainerChange::Cpus(None)).await,
             NodeFault::MemoryLimit { .. } => {
@@ -146,13 +150,16 @@ impl FaultInjector {
 
     /// Gives a node a valid certificate, and starts it if it has waited for that.
     async fn renew(&self, node: &str) -> Result<(), NodeError> {
-        let cluster = &self.session.cluster;
-        if self.session.faults.latest_like(ANY_CLOCK, node).is_some() {
-            cluster.renew_under_wrong_clock(node).await?;
+        self.session.cluster.renew(node, None, self.session.faults.standing_of(node)).await?;
+        self.start_if_awaiting_certificate(node).await
+    }
+
+    pub(super) async fn start_if_awaiting_certificate(&self, node: &str) -> Result<(), NodeError> {
+        if self.session.cluster.awaits_certificate(node) {
+            self.start_after_fault(&[node]).await
         } else {
-            cluster.renew(node, None).await?;
+            Ok(())
         }
-        if cluster.awaits_certificate(node) { self.start_after_fault(&[node]).await } else { Ok(()) }
     }
 
     /// Undoes what a fault has changed before a node refused it.
@@ -181,7 +188,8 @@ impl FaultInjector {
         let cluster = &self.session.cluster;
         match fault {
             NodeFault::Clock { offset_ms, drift } => {
-                cluster.tell(node, NodeCommand::Clock { offset_ms, drift }).await
+                cluster.change_condition(node, Condition::Clock { offset_ms, drift }).await?;
+                cluster.repeat_renewal(node).await
             }
             NodeFault::CpuLimit { share } => {
                 cluster.restore_container(node, ContainerChange::Cpus(Some(share))).await

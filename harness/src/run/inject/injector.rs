@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use regatta_node::fault::network::{Key, Pairs, Rule};
 use regatta_node::history::EventKind;
-use regatta_node::world::{ContainerChange, NodeCommand, NodeError, Task};
+use regatta_node::world::{ContainerChange, NodeError, Task};
 use regatta_os::files::Crash;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::command::CommandStrikes;
 use super::{expire, generators};
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError};
-use crate::world::index_of;
+use crate::world::{Condition, index_of};
 
 /// Starts and ends the faults of a run.
 pub(crate) struct FaultInjector {
@@ -36,14 +36,21 @@ type BeforeStrike = Box<dyn Fn(&Fault) -> Option<Task<()>> + Send + Sync>;
 
 impl FaultInjector {
     pub(crate) fn new(session: Arc<Session>) -> Arc<Self> {
-        Arc::new(Self {
+        let injector = Arc::new(Self {
             session,
             striking: Arc::default(),
             over: watch::Sender::new(false),
             before_strike: OnceLock::new(),
             commands: CommandStrikes::default(),
             ending: tokio::sync::RwLock::default(),
-        })
+        });
+
+        // Weak, because the injector owns the cluster.
+        let weak = Arc::downgrade(&injector);
+        injector.session.cluster.on_start.get_or_init(|| {
+            Box::new(move |node| weak.upgrade().iter().for_each(|injector| injector.note_start(node)))
+        });
+        injector
     }
 
     /// Starts a fault. It is in effect when this returns, and ends by itself after its `hold`.
@@ -67,7 +74,7 @@ impl FaultInjector {
         }
         if let FaultKind::Nodes(node_fault, _) = fault.kind {
             for node in fault.kind.nodes() {
-                if let Err(error) = self.apply(node, node_fault).await {
+                if let Err(error) = self.apply(key, node, node_fault).await {
                     self.take_back(node, node_fault).await;
                     self.end(key).await?;
                     return Err(error.into());
@@ -103,7 +110,7 @@ impl FaultInjector {
         });
     }
 
-    pub(super) async fn apply(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+    pub(super) async fn apply(&self, key: Key, node: &str, fault: NodeFault) -> Result<(), NodeError> {
         let cluster = &self.session.cluster;
         match fault {
             NodeFault::Pause => cluster.pause(node, true).await,
@@ -113,14 +120,14 @@ impl FaultInjector {
                 fault.of_disk().inspect(|fault| self.session.shared.folders.writes.start_fault(node, *fault));
                 Ok(())
             }
-            NodeFault::CpuHog => cluster.start_fault(node, NodeCommand::Hog { on: true }).await,
+            NodeFault::CpuHog => cluster.start_condition(node, Condition::CpuHog).await,
             NodeFault::Clock { offset_ms, drift } => {
-                cluster.start_fault(node, NodeCommand::Clock { offset_ms, drift }).await
+                cluster.start_condition(node, Condition::Clock { offset_ms, drift }).await
             }
             NodeFault::Rebind => cluster.rebind(node).await,
-            NodeFault::Expire => expire::start(&self.session, node).await,
+            NodeFault::Expire => expire::start(&self.session, key, node).await,
             NodeFault::Revoke => cluster.revoke(node).await,
-            NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
+            NodeFault::Hostile => cluster.start_condition(node, Condition::Hostile).await,
             NodeFault::Disconnect => cluster.change_container(node, ContainerChange::Disconnect).await,
             NodeFault::CpuLimit { share } => {
                 cluster.change_container(node, ContainerChange::Cpus(Some(share))).await

@@ -2,11 +2,12 @@
 
 mod aim;
 mod command;
-mod expire;
+pub(super) mod expire;
 mod generators;
 mod heal;
 mod injector;
 mod nemesis;
+mod overlap;
 
 pub(crate) use aim::WRITE_WITHIN;
 pub(crate) use command::FAULT_FAILED;

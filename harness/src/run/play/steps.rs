@@ -116,10 +116,14 @@ impl ScenarioRunner {
                     cluster.start(&node).await?;
                 }
             }
-            Action::Pause(nodes) | Action::Resume(nodes) => {
-                let pause = matches!(action, Action::Pause(_));
+            Action::Pause(nodes) => {
                 for node in session.targets(nodes)? {
-                    cluster.pause(&node, pause).await?;
+                    self.injector.pause_in_step(&node).await?;
+                }
+            }
+            Action::Resume(nodes) => {
+                for node in session.targets(nodes)? {
+                    self.injector.resume_in_step(&node).await?;
                 }
             }
             Action::Suspend { process, suspended } => {
@@ -174,12 +178,12 @@ impl ScenarioRunner {
             Action::Barrier => self.barrier().await,
             Action::Rotate(nodes) => {
                 for node in nodes {
-                    cluster.renew(node, None).await?;
+                    self.injector.rotate_in_step(node).await?;
                 }
             }
             Action::Revoke(nodes) => {
                 for node in nodes {
-                    cluster.revoke(node).await?;
+                    self.injector.revoke_in_step(node).await?;
                 }
             }
             Action::Sleep(_)

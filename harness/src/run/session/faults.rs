@@ -12,6 +12,8 @@ use regatta_scenario::model::{Fault, FaultKind, NodeFault};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::world::Standing;
+
 /// All faults of a run so far.
 #[derive(Debug, Default)]
 pub(crate) struct FaultLog {
@@ -20,6 +22,14 @@ pub(crate) struct FaultLog {
     pub(crate) nemeses: Mutex<BTreeMap<usize, Duration>>,
     /// Whether the run was changed at the prompt.
     pub(crate) by_hand: AtomicBool,
+    pub(crate) by_steps: Mutex<HeldBySteps>,
+}
+
+/// The nodes that the steps `pause` and `revoke` have changed. The end of a fault leaves them so.
+#[derive(Debug, Default)]
+pub(crate) struct HeldBySteps {
+    pub(crate) paused: BTreeSet<String>,
+    pub(crate) revoked: BTreeSet<String>,
 }
 
 /// The faults, with indices: each observation asks for some of them.
@@ -30,6 +40,8 @@ struct Faults {
     by_id: BTreeMap<String, Vec<Key>>,
     /// When each fault had reached all its nodes. A node that is starting or stopping lets a fault wait.
     completed: BTreeMap<Key, Duration>,
+    /// The nodes that have started during each fault.
+    started_nodes: BTreeMap<Key, BTreeSet<String>>,
     /// How many of the active faults keep nodes apart.
     separating: usize,
     misses: BTreeMap<String, (u64, String)>,
@@ -58,6 +70,8 @@ pub(crate) struct FaultRecord {
     pub(crate) ended: Option<Duration>,
     /// The nodes to which it was applied, if it is a fault of nodes.
     pub(crate) nodes: Vec<String>,
+    /// Those of them at which a step or a start has undone it.
+    pub(crate) released: BTreeSet<String>,
 }
 
 /// What started a fault.
@@ -77,9 +91,10 @@ impl FaultLog {
         self.faults.lock().all.clone()
     }
 
-    /// The name of each active fault, and the nodes that it was applied to.
+    /// The name of each active fault, and the nodes that are under it.
     pub(crate) fn active(&self) -> Vec<(String, Vec<String>)> {
-        self.faults.lock().active().map(|record| (record.name().to_owned(), record.nodes.clone())).collect()
+        let nodes = |record: &FaultRecord| record.held().map(str::to_owned).collect();
+        self.faults.lock().active().map(|record| (record.name().to_owned(), nodes(record))).collect()
     }
 
     /// The keys of the active faults that `pick` selects.
@@ -88,15 +103,54 @@ impl FaultLog {
         faults.active.iter().copied().filter(|key| pick(&faults.all[key])).collect()
     }
 
-    /// The latest active fault that was applied to `node`, and that differs from `fault` at most in its values.
+    /// The latest fault that `node` is under, and that differs from `fault` at most in its values.
     pub(crate) fn latest_like(&self, fault: NodeFault, node: &str) -> Option<(Key, NodeFault)> {
         let faults = self.faults.lock();
         faults.active.iter().rev().find_map(|key| {
             let record = &faults.all[key];
             let FaultKind::Nodes(other, _) = record.fault.kind else { return None };
             let is_like = discriminant(&other) == discriminant(&fault);
-            (is_like && record.nodes.iter().any(|hit| hit == node)).then_some((*key, other))
+            (is_like && record.holds(node)).then_some((*key, other))
         })
+    }
+
+    /// Whether a node is under this fault.
+    pub(crate) fn holds(&self, key: Key, node: &str) -> bool {
+        self.faults.lock().all.get(&key).is_some_and(|record| record.is_active() && record.holds(node))
+    }
+
+    /// What a new certificate of a node must be, so that it undoes no step and no fault.
+    pub(crate) fn standing_of(&self, node: &str) -> Standing {
+        let by_step = self.by_steps.lock().revoked.contains(node);
+        let is_revoked = by_step || self.latest_like(NodeFault::Revoke, node).is_some();
+        if is_revoked { Standing::Revoked } else { Standing::Trusted }
+    }
+
+    /// Takes a node out of the active faults that `pick` accepts. Returns those that have no node left, and wait for none.
+    pub(crate) fn release(&self, node: &str, pick: impl Fn(NodeFault) -> bool) -> Vec<Key> {
+        let Faults { all, active, completed, .. } = &mut *self.faults.lock();
+        let mut emptied = Vec::new();
+        for key in &*active {
+            let record = all.get_mut(key).expect("an active fault has started");
+            if matches!(record.fault.kind, FaultKind::Nodes(fault, _) if pick(fault)) && record.holds(node) {
+                record.released.insert(node.to_owned());
+                emptied.extend((record.is_released() && completed.contains_key(key)).then_some(key));
+            }
+        }
+        emptied
+    }
+
+    /// Notes that a node starts during the active faults.
+    pub(crate) fn note_start(&self, node: &str) {
+        let Faults { active, started_nodes, .. } = &mut *self.faults.lock();
+        for key in &*active {
+            started_nodes.entry(*key).or_default().insert(node.to_owned());
+        }
+    }
+
+    /// The nodes that have started during a fault that has ended.
+    pub(crate) fn take_started_nodes(&self, key: Key) -> BTreeSet<String> {
+        self.faults.lock().started_nodes.remove(&key).unwrap_or_default()
     }
 
     /// Whether a fault with this id has started.
@@ -115,7 +169,15 @@ impl FaultLog {
         if let Some(id) = &fault.id {
             by_id.entry(id.clone()).or_default().push(key);
         }
-        all.insert(key, FaultRecord { fault, origin, started: now, ended: None, nodes: Vec::new() });
+        let record = FaultRecord {
+            fault,
+            origin,
+            started: now,
+            ended: None,
+            nodes: Vec::new(),
+            released: BTreeSet::new(),
+        };
+        all.insert(key, record);
         key
     }
 
@@ -194,6 +256,12 @@ impl FaultLog {
         self.faults.lock().misses.entry(name).or_insert((0, why)).0 += 1;
     }
 
+    /// A fault that has started has not had its effect.
+    pub(crate) fn miss_of(&self, key: Key, why: String) {
+        let fault = self.faults.lock().all[&key].fault.clone();
+        self.miss(&fault, why);
+    }
+
     /// By the name of the fault: how many strikes have missed, and why the first did.
     pub(crate) fn misses(&self) -> BTreeMap<String, (u64, String)> {
         self.faults.lock().misses.clone()
@@ -205,10 +273,24 @@ impl FaultRecord {
         self.ended.is_none()
     }
 
-    /// The fault with its actual duration, if it has ended.
+    /// The nodes that its end has to restore.
+    pub(crate) fn held(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().map(String::as_str).filter(|node| !self.released.contains(*node))
+    }
+
+    fn holds(&self, node: &str) -> bool {
+        self.held().any(|held| held == node)
+    }
+
+    /// Whether steps or starts have undone it at all its nodes.
+    fn is_released(&self) -> bool {
+        !self.released.is_empty() && self.held().next().is_none()
+    }
+
+    /// The fault with its actual duration, if it has ended by itself.
     pub(crate) fn with_duration(&self) -> Fault {
         let mut fault = self.fault.clone();
-        if !matches!(fault.kind, FaultKind::Nodes(it, _) if it.is_instant()) {
+        if !matches!(fault.kind, FaultKind::Nodes(it, _) if it.is_instant()) && !self.is_released() {
             fault.hold = fault.hold.or_else(|| Some(self.ended?.saturating_sub(self.started)));
         }
         fault

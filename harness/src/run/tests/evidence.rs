@@ -286,6 +286,18 @@ fn a_fault_that_reaches_nothing_gets_a_warning_where_the_run_stays_valid() {
 }
 
 #[test]
+fn an_expire_that_ends_before_its_node_is_disconnected_gets_a_warning() {
+    let file = |hold: &str, then: &str| {
+        format!(
+            "step = [{{ await = 'nodes[0].connections.size() > 0' }}, {{ fault = {{ expire = 'n2', hold = '{hold}' }} }}, {{ sleep = '{then}' }}]"
+        )
+    };
+    warns(&file("1s", "6s"), "it ended while `n2` was still connected");
+    warns(&file("5s", "1s"), "it ended while `n2` was still connected");
+    is_clean(&file("5s", "6s"));
+}
+
+#[test]
 fn a_kind_that_is_not_answered_again_gets_a_warning_unless_it_may_be_refused() {
     let steps = "{ sleep = '1s' }, { restart = { node = 'n1' } }, { sleep = '2s' }";
     for kind in ["read", "write"] {

@@ -157,7 +157,10 @@ impl Cluster {
                 Connect::To(nodes) => nodes.clone(),
             }
         };
+        self.on_start.get().inspect(|on_start| on_start(name));
         self.send_network().await;
+        self.restore_conditions(&handle).await?;
+
         let processes = scenario.processes.iter().enumerate().filter(|(_, process)| process.on == name);
         for (process, _) in processes {
             match handle.ask::<()>(NodeCommand::Start { process }).await {
@@ -227,6 +230,18 @@ impl Cluster {
             missed.iter().flat_map(|(node, targets)| targets.iter().map(move |target| (node, target)));
         let dials = dials.filter_map(|(node, target)| Some((self.unpaused(node).ok()?, target)));
         join_all(dials.map(async |(node, target)| self.dial(&node, target).await)).await;
+    }
+
+    /// Lets one node repeat the dials of its start that failed, except those to nodes that it has met since.
+    pub(crate) async fn repeat_missed_dials_of(&self, name: &str) {
+        // Its start may still be dialing.
+        drop(self.locks[name].lock().await);
+        let Ok(node) = self.unpaused(name) else { return };
+
+        let view = node.control.view();
+        let mut missed = self.state.lock().missed_dials.get(name).cloned().unwrap_or_default();
+        missed.retain(|target| !view.connections.contains(target));
+        join_all(missed.iter().map(|target| self.dial(&node, target))).await;
     }
 
     /// Returns whether the nodes are connected then.

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -18,6 +18,7 @@ use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Build;
 
+use super::conditions::Conditions;
 use crate::world::deadlock::unless_deadlocked;
 use crate::world::identities::Identities;
 
@@ -31,7 +32,11 @@ pub(crate) struct Cluster {
     pub(super) state: Mutex<State>,
     /// For each node of the scenario; held while the node is started, stopped, paused or changed by a fault.
     pub(super) locks: BTreeMap<String, tokio::sync::Mutex<()>>,
+    pub(crate) on_start: OnceLock<OnStart>,
 }
+
+/// Is called with the name of each node that starts, before its processes do.
+type OnStart = Box<dyn Fn(&str) + Send + Sync>;
 
 pub(super) struct State {
     pub(super) identities: Identities,
@@ -39,8 +44,10 @@ pub(super) struct State {
     pub(super) identity_folders: Vec<tempfile::TempDir>,
     /// The nodes that were to start at the end of a fault, and could not with their certificate.
     pub(super) awaiting_certificate: BTreeSet<String>,
-    /// The nodes that have got a certificate while their clock was wrong, and may have refused it.
+    /// The nodes that have got an identity while their clock was wrong, and may have refused it.
     pub(super) unsure_renewals: BTreeSet<String>,
+    /// By node, also while the node is down.
+    pub(super) conditions: BTreeMap<String, Conditions>,
     pub(super) running: BTreeMap<String, Running>,
     /// The commands that wait for each paused node. If they were sent at once, the node would run them in any order.
     pub(super) deferred: BTreeMap<String, VecDeque<NodeCommand>>,
@@ -75,6 +82,7 @@ impl Cluster {
             identity_folders: Vec::new(),
             awaiting_certificate: BTreeSet::new(),
             unsure_renewals: BTreeSet::new(),
+            conditions: BTreeMap::new(),
             running: BTreeMap::new(),
             deferred: BTreeMap::new(),
             stopping: BTreeMap::new(),
@@ -89,7 +97,7 @@ impl Cluster {
             past_captured: Vec::new(),
             past_refused: Refused::new(),
         };
-        Self { locks: locks.collect(), state: Mutex::new(state), context, backend }
+        Self { locks: locks.collect(), state: Mutex::new(state), context, backend, on_start: OnceLock::new() }
     }
 
     /// What the nodes are started with.
@@ -165,21 +173,17 @@ impl Cluster {
         self.backend.list_threads()
     }
 
-    /// Lets a node carry out the start of a fault.
-    ///
-    /// # Errors
-    /// If it does not run, is paused, or fails to.
-    pub(crate) async fn start_fault(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
-        let _lock = self.locks[name].lock().await;
-        self.unpaused(name)?.ask(command).await
-    }
-
     /// Lets a node carry out a command if it runs. A paused node does so when it goes on, and is not waited for.
     ///
     /// # Errors
     /// If the node fails to.
     pub(crate) async fn tell(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
+        self.tell_locked(name, command).await
+    }
+
+    /// Like [`tell`](Self::tell), for a caller that holds the node's lock.
+    pub(super) async fn tell_locked(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
         let Ok(node) = self.running(name) else { return Ok(()) };
         if node.paused {
             self.state.lock().deferred.entry(name.to_owned()).or_default().push_back(command);
@@ -251,7 +255,7 @@ impl Cluster {
 }
 
 /// Sends a command and waits for the reply. It is no error if the node ends before it replies.
-async fn carry_out(node: &NodeHandle, command: NodeCommand) -> Result<(), NodeError> {
+pub(super) async fn carry_out(node: &NodeHandle, command: NodeCommand) -> Result<(), NodeError> {
     node.ask::<()>(command)
         .await
         .or_else(|error| if error.cause == Cause::Gone { Ok(()) } else { Err(error) })

@@ -1,0 +1,70 @@
+//! Steps and starts that overlap with faults.
+//!
+//! If a step does at a node what the end of a fault would do, that fault is over at the node. But the end of a fault does not
+//! undo a step.
+
+use regatta_node::world::NodeError;
+use regatta_scenario::model::NodeFault;
+
+use super::injector::FaultInjector;
+
+impl FaultInjector {
+    /// The step `pause`.
+    pub(crate) async fn pause_in_step(&self, node: &str) -> Result<(), NodeError> {
+        // First, because a fault may end while this waits for the node.
+        self.session.faults.by_steps.lock().paused.insert(node.to_owned());
+        self.session.cluster.pause(node, true).await?;
+
+        // The node may have started in the meantime, which has removed it.
+        self.session.faults.by_steps.lock().paused.insert(node.to_owned());
+        Ok(())
+    }
+
+    /// The step `resume`.
+    pub(crate) async fn resume_in_step(&self, node: &str) -> Result<(), NodeError> {
+        self.session.cluster.pause(node, false).await?;
+        self.session.faults.by_steps.lock().paused.remove(node);
+        self.release(node, |fault| fault == NodeFault::Pause);
+        Ok(())
+    }
+
+    /// The step `revoke`.
+    pub(crate) async fn revoke_in_step(&self, node: &str) -> Result<(), NodeError> {
+        self.session.faults.by_steps.lock().revoked.insert(node.to_owned());
+        self.session.cluster.revoke(node).await
+    }
+
+    /// The step `rotate`.
+    pub(crate) async fn rotate_in_step(&self, node: &str) -> Result<(), NodeError> {
+        self.session.faults.by_steps.lock().revoked.remove(node);
+        self.release(node, |fault| matches!(fault, NodeFault::Expire | NodeFault::Revoke));
+        self.session.cluster.rotate(node).await?;
+        self.start_if_awaiting_certificate(node).await
+    }
+
+    /// Is called for each start of a node, before its processes start.
+    pub(super) fn note_start(&self, node: &str) {
+        self.session.faults.by_steps.lock().paused.remove(node);
+        self.release(node, is_undone_by_a_start);
+        self.session.faults.note_start(node);
+    }
+
+    /// Takes a node out of the faults that `pick` accepts, and ends those that have no node left.
+    fn release(&self, node: &str, pick: impl Fn(NodeFault) -> bool) {
+        for key in self.session.faults.release(node, pick) {
+            self.mark_ended(key);
+        }
+    }
+}
+
+/// A start has a new OS process, and a new container.
+const fn is_undone_by_a_start(fault: NodeFault) -> bool {
+    fault.is_crash()
+        || matches!(
+            fault,
+            NodeFault::Pause
+                | NodeFault::Disconnect
+                | NodeFault::CpuLimit { .. }
+                | NodeFault::MemoryLimit { .. }
+        )
+}

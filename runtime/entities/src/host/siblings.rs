@@ -30,6 +30,8 @@ pub(crate) struct CommitStatus {
     pub(crate) is_alone: AtomicBool,
     /// Its recent messages to and from siblings that could be early. The committer lets the count fade.
     pub(crate) sibling_messages: Count,
+    /// When the commit under way was sent. Only the committer changes it.
+    pub(crate) sent_at: Mutex<Option<Instant>>,
     troubled_until: Mutex<Option<Instant>>,
 }
 

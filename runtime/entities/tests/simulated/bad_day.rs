@@ -15,6 +15,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("bad-day-host", host);
     behaviours.add("one-bad-key", one_bad_key);
     behaviours.add("bad-day", bad_day);
+    behaviours.add("silent-store", silent_store);
     behaviours.add("blocking-key", blocking_key);
     behaviours.add("progress", progress);
 }
@@ -132,6 +133,14 @@ async fn bad_day(mut inbox: Inbox, setup: Setup) {
 
     faults.cut.lock().insert(format!("n{}", 1 + random.below(3)));
     plague(&setup, TROUBLES[random.below(4) as usize], 4, Duration::from_millis(200)).await;
+}
+
+/// From its first message on, the store does not answer this node.
+async fn silent_store(mut inbox: Inbox, setup: Setup) {
+    let faults = setup.shared::<Faults>();
+    inbox.next().await;
+    faults.is_silent.store(true, Relaxed);
+    faults.cut.lock().insert(setup.node.clone());
 }
 
 /// From its first message on, calls a key that blocks its node for `seconds`, up to `times` times.

@@ -58,6 +58,9 @@ impl Pipeline {
             None => self.next_batch(times.ordinary_at, now),
         };
         self.is_busy = matches!(next, Next::Send(_));
+        if self.is_busy {
+            self.set_sent_at(Some(now));
+        }
         next
     }
 
@@ -88,6 +91,13 @@ impl Pipeline {
                 }
             }
         }
+
+        // Last, so that the prober cannot take a failed commit for one that has succeeded.
+        self.set_sent_at(None);
+    }
+
+    fn set_sent_at(&self, at: Option<Instant>) {
+        self.queues.iter().for_each(|queue| *queue.host.commits.sent_at.lock() = at);
     }
 
     fn next_batch(&mut self, ordinary_at: Option<Instant>, now: Instant) -> Next {

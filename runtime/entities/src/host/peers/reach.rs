@@ -11,6 +11,7 @@ use regatta::Pid;
 use super::peer_server::{self, Question, Reply};
 use crate::host::Host;
 use crate::host::health::findings::Concern;
+use crate::placement::balancer_name;
 use crate::store::{Span, Sql, StoreError, Table};
 use crate::time::sleep;
 
@@ -43,7 +44,7 @@ pub(crate) async fn watch(host: Arc<Host>) {
     let mut back_off = BackOff::default();
     while host.store().is_some() {
         sleep(&host.runtime, LOOK_EVERY).await;
-        if is_cut_alone(&host).await {
+        if is_silent_alone(&host).await || is_cut_alone(&host).await {
             stay_without_shards(&host, back_off.next(host.now())).await;
         } else if let Some(error) = fails_to_open_alone(&host).await {
             take_no_shards(&host, &error, back_off.next(host.now())).await;
@@ -61,6 +62,10 @@ async fn stay_without_shards(host: &Host, pause: Duration) {
         host.kind
     );
     findings.set(Concern::Cut, Some(text));
+    // Callers wait for the shards. If this message is refused, the balancer looks within a second anyway.
+    if let Some(balancer) = host.runtime.whereis(balancer_name(host.kind)) {
+        let _refused = host.runtime.try_send(balancer, Vec::new());
+    }
     sleep(&host.runtime, pause).await;
 
     // If no other host is left, callers should get the store's error.
@@ -122,6 +127,48 @@ async fn has_witness(host: &Host, question: Question) -> bool {
     replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true))))
 }
 
+/// Whether a commit runs into its timeout, while a read gets no answer either and another host reaches the store.
+///
+/// This probes while the commit waits. [`is_cut_alone`] begins only after that, and needs seven more seconds for a silent store.
+async fn is_silent_alone(host: &Host) -> bool {
+    let commit_under_way = || *host.commits.sent_at.lock();
+    let Some((store, sent_at)) = host.store().zip(commit_under_way()) else { return false };
+    let waited = host.now().saturating_duration_since(sent_at);
+    if waited < LOOK_EVERY || has_trouble(host) {
+        return false;
+    }
+
+    let is_witnessed = async {
+        // The read usually answers first, so a store that is only busy gets no probes from witnesses.
+        sleep(&host.runtime, LOOK_EVERY).await;
+        has_witness(host, Question::Probe).await
+    };
+    let commit_fails_alone = async {
+        let is_alone = tokio::select! {
+            biased;
+            () = sleep(&host.runtime, WITNESS_WITHIN.saturating_sub(waited)) => false,
+            is_witnessed = is_witnessed => is_witnessed,
+        };
+        while is_alone && commit_under_way() == Some(sent_at) && !has_trouble(host) {
+            sleep(&host.runtime, LOOK_SOON).await;
+        }
+        if !is_alone || !has_trouble(host) {
+            return false;
+        }
+
+        let read_waited = host.now().saturating_duration_since(sent_at + waited);
+        sleep(&host.runtime, PROBE_WITHIN.saturating_sub(read_waited)).await;
+        true
+    };
+
+    // A commit that only waits for a lock does not delay a read.
+    tokio::select! {
+        biased;
+        _ = store.due(host.kind, vec![0], 0, 1) => false,
+        fails_alone = commit_fails_alone => fails_alone,
+    }
+}
+
 /// Whether this node fails before and after another one has succeeded. So a store that returns for all is not taken for that.
 async fn is_cut_alone(host: &Host) -> bool {
     if !fails(host).await || !has_witness(host, Question::Probe).await {
@@ -132,11 +179,13 @@ async fn is_cut_alone(host: &Host) -> bool {
     fails(host).await
 }
 
+fn has_trouble(host: &Host) -> bool {
+    let findings = &host.health.findings;
+    findings.has(Concern::Writes) || findings.has(Concern::Reads) || !host.node.has_lease()
+}
+
 async fn fails(host: &Host) -> bool {
-    if !host.health.findings.has(Concern::Writes)
-        && !host.health.findings.has(Concern::Reads)
-        && host.node.has_lease()
-    {
+    if !has_trouble(host) {
         return false;
     }
     tokio::select! {
@@ -169,6 +218,11 @@ impl BackOff {
 const OPEN_WITHIN: Duration = Duration::from_secs(2);
 /// A hiccup of the store is over within this time, and moves no shard.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// While a verdict waits only for the end of a commit.
+const LOOK_SOON: Duration = Duration::from_millis(100);
+/// Counted from the start of a commit that gets no answer. If all hosts lose their connections, as in a fail-over, none has
+/// dialed again by then: their commits begin within a second, and PostgreSQL's have a timeout of 5 s.
+const WITNESS_WITHIN: Duration = Duration::from_millis(3_500);
 /// Longer than a busy store takes, and shorter than callers wait by default.
 const PROBE_WITHIN: Duration = Duration::from_secs(3);
 /// One host that reaches the store is enough. Asking all would multiply the load on a store in trouble.

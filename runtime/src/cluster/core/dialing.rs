@@ -43,7 +43,7 @@ impl Core {
     }
 
     /// Waits until the names of a new peer have arrived, and then for those of the members that it has
-    /// reported, but not beyond `until`.
+    /// reported, but not beyond `until` or the shutdown of this node.
     pub(crate) async fn introduced(&self, peer: &NodeId, until: Instant) {
         let mut changes = self.changes.subscribe();
         let mut timer = self.runtime.clock().timer();
@@ -57,7 +57,7 @@ impl Core {
                 // Nodes that join from now on are not waited for.
                 awaited = now_awaited;
             }
-            if awaited.is_empty() {
+            if awaited.is_empty() || self.life.is_closing() {
                 return;
             }
             tokio::select! {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::cluster::{EventsError, NodeChange, NodeEvents};
-use regatta::{ClusterNode, Incarnation};
+use regatta::{ClusterNode, NodeId};
 use tokio::time::sleep;
 
 use crate::behaviour::{Setup, SharedState};
@@ -28,8 +28,9 @@ type Problems = BTreeMap<(&'static str, String), String>;
 /// The checks of one node.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
-    /// The nodes that have left, and how often this node had dialled each by then.
-    departed: Mutex<BTreeMap<Incarnation, u64>>,
+    /// The nodes that have left, and how often this node had dialled each by then. An incarnation alone would not do,
+    /// because a hostile node can report it under another name.
+    departed: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Checks {
@@ -40,11 +41,11 @@ impl Checks {
                 Ok(event) if event.change == NodeChange::Left => {
                     let members = setup.cluster_node().map(|node| node.members()).unwrap_or_default();
                     let member = members.iter().find(|member| member.id == event.node);
-                    self.departed.lock().extend(member.map(|member| (member.id.incarnation, member.dials)));
+                    self.departed.lock().extend(member.map(|member| (member.id.clone(), member.dials)));
                 }
                 // A node that was forgotten on request may return.
                 Ok(event) if event.change == NodeChange::Up => {
-                    self.departed.lock().remove(&event.node.incarnation);
+                    self.departed.lock().remove(&event.node);
                 }
                 Ok(_) | Err(EventsError::Missed(_)) => {}
                 Err(EventsError::Ended) => return,
@@ -75,7 +76,7 @@ impl Checks {
     fn dials(&self, node: &ClusterNode) -> Problems {
         let departed = self.departed.lock();
         let dialled = node.members().into_iter().filter_map(|member| {
-            let dials = member.dials.saturating_sub(*departed.get(&member.id.incarnation)?);
+            let dials = member.dials.saturating_sub(*departed.get(&member.id)?);
             let message = format!("dials to `{}` since it has left: {dials}", member.id.name);
             (dials > 0).then(|| ((DIALS, member.id.to_string()), message))
         });

@@ -9,7 +9,7 @@ use std::time::Duration;
 use regatta_node::fault::network::Key;
 use regatta_node::world::NodeError;
 use regatta_scenario::model::NodeFault;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::run::session::Session;
 
@@ -31,30 +31,15 @@ pub(super) async fn start(session: &Arc<Session>, key: Key, node: &str) -> Resul
     Ok(())
 }
 
-/// Warns if the fault ends at a node before it has had its effect there.
-pub(super) fn note_end(session: &Session, key: Key, node: &str) {
-    // The view of a paused node is stale.
-    let paused = session.cluster.paused();
-    if peers_of(session, node).iter().any(|peer| !paused.contains(peer)) {
-        let why = format!("it ended while `{node}` was still connected; let it last at least 5 s");
-        session.faults.miss_of(key, why);
-    }
-}
-
-/// The same for the faults that end only with the run.
-pub(crate) fn note_end_of_run(session: &Session) {
-    for node in session.running() {
-        if let Some((key, _)) = session.faults.latest_like(NodeFault::Expire, &node) {
-            note_end(session, key, &node);
-        }
-    }
-}
-
 /// Returns whether the node may miss the certificate.
 async fn issue_short_certificate(session: &Session, node: &str) -> Result<bool, NodeError> {
     let cluster = &session.cluster;
+    let issued_at = Instant::now();
     cluster.renew(node, Some(EXPIRES_AFTER), session.faults.standing_of(node)).await?;
-    Ok(cluster.has_wrong_clock(node) || cluster.paused().iter().any(|paused| paused == node))
+
+    // A node that was starting has let it wait.
+    let is_late = issued_at.elapsed() > EXPIRES_AFTER / 2;
+    Ok(is_late || cluster.has_wrong_clock(node) || cluster.paused().iter().any(|paused| paused == node))
 }
 
 /// Keeps peers from going on with a certificate of the node, for as long as the fault lasts there.
@@ -70,7 +55,7 @@ async fn keep_disconnected(
         if !faults.holds(key, node) {
             return Ok(());
         }
-        if !may_miss && peers_of(session, node).is_empty() {
+        if !may_miss && cluster.connected_to(node).is_empty() {
             continue;
         }
         cluster.revoke_outdated(node).await?;
@@ -82,11 +67,4 @@ async fn keep_disconnected(
         may_miss =
             has_expired_peer && faults.holds(key, node) && issue_short_certificate(session, node).await?;
     }
-}
-
-/// The nodes that have a connection to this one.
-fn peers_of(session: &Session, node: &str) -> Vec<String> {
-    let connected =
-        session.cluster.views().filter(|(_, view)| view.connections.iter().any(|peer| peer == node));
-    connected.map(|(name, _)| name).collect()
 }

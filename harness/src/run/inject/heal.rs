@@ -6,7 +6,6 @@ use regatta_node::world::{ContainerChange, NodeCommand, NodeError};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
 
-use super::expire;
 use super::injector::{FaultInjector, rule_of};
 use crate::run::session::{FaultRecord, Session, StepError, finding};
 use crate::world::{Condition, runs_programs};
@@ -64,18 +63,10 @@ impl FaultInjector {
 
         // The nodes of a crash have just dialed by themselves.
         if Ending::of(&record) != Ending::Starts {
-            self.repeat_dials(key);
+            self.repeat_dials();
         }
         self.session.shared.touch();
         Ok(())
-    }
-
-    /// Lets the nodes that have started during a fault dial again, as nodes with a list of seeds do.
-    fn repeat_dials(&self, key: Key) {
-        for node in self.session.faults.take_started_nodes(key) {
-            let session = self.session.clone();
-            self.session.cluster.spawn(async move { session.cluster.repeat_missed_dials_of(&node).await });
-        }
     }
 
     /// Ends a fault at one node, unless that would undo another.
@@ -83,9 +74,7 @@ impl FaultInjector {
         if let Some((other_key, other)) = self.latest_with_same_end(fault, node) {
             return if other_key < key { self.return_to(node, other).await } else { Ok(()) };
         }
-        if fault == NodeFault::Expire {
-            expire::note_end(&self.session, key, node);
-        }
+        self.warn_if_still_connected(key, fault, node);
         self.undo_at(node, fault).await?;
 
         // Another may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.

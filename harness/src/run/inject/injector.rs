@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use regatta_node::fault::network::{Key, Pairs, Rule};
 use regatta_node::history::EventKind;
 use regatta_node::world::{ContainerChange, NodeError, Task};
@@ -27,6 +28,8 @@ pub(crate) struct FaultInjector {
     pub(crate) over: watch::Sender<bool>,
     pub(crate) before_strike: OnceLock<BeforeStrike>,
     pub(super) commands: CommandStrikes,
+    /// The nodes that have started during a fault or a pause, and may have dials to repeat.
+    pub(super) to_dial_again: Arc<Mutex<BTreeSet<String>>>,
     /// Shared by the ends of faults that are under way, so that a step can wait for them.
     pub(super) ending: tokio::sync::RwLock<()>,
 }
@@ -42,6 +45,7 @@ impl FaultInjector {
             over: watch::Sender::new(false),
             before_strike: OnceLock::new(),
             commands: CommandStrikes::default(),
+            to_dial_again: Arc::default(),
             ending: tokio::sync::RwLock::default(),
         });
 
@@ -122,7 +126,8 @@ impl FaultInjector {
             }
             NodeFault::CpuHog => cluster.start_condition(node, Condition::CpuHog).await,
             NodeFault::Clock { offset_ms, drift } => {
-                cluster.start_condition(node, Condition::Clock { offset_ms, drift }).await
+                cluster.start_condition(node, Condition::Clock { offset_ms, drift }).await?;
+                cluster.repeat_renewal(node).await
             }
             NodeFault::Rebind => cluster.rebind(node).await,
             NodeFault::Expire => expire::start(&self.session, key, node).await,

@@ -2,12 +2,13 @@
 
 mod aim;
 mod command;
-pub(super) mod expire;
+mod expire;
 mod generators;
 mod heal;
 mod injector;
 mod nemesis;
 mod overlap;
+mod unnoticed;
 
 pub(crate) use aim::WRITE_WITHIN;
 pub(crate) use command::FAULT_FAILED;

@@ -7,6 +7,7 @@ use regatta_node::world::NodeError;
 use regatta_scenario::model::NodeFault;
 
 use super::injector::FaultInjector;
+use crate::run::session::Session;
 
 impl FaultInjector {
     /// The step `pause`.
@@ -25,6 +26,7 @@ impl FaultInjector {
         self.session.cluster.pause(node, false).await?;
         self.session.faults.by_steps.lock().paused.remove(node);
         self.release(node, |fault| fault == NodeFault::Pause);
+        self.repeat_dials();
         Ok(())
     }
 
@@ -37,8 +39,10 @@ impl FaultInjector {
     /// The step `rotate`.
     pub(crate) async fn rotate_in_step(&self, node: &str) -> Result<(), NodeError> {
         self.session.faults.by_steps.lock().revoked.remove(node);
+        self.warn_if_faults_leave_connected(node);
         self.release(node, |fault| matches!(fault, NodeFault::Expire | NodeFault::Revoke));
         self.session.cluster.rotate(node).await?;
+        self.repeat_dials();
         self.start_if_awaiting_certificate(node).await
     }
 
@@ -46,7 +50,26 @@ impl FaultInjector {
     pub(super) fn note_start(&self, node: &str) {
         self.session.faults.by_steps.lock().paused.remove(node);
         self.release(node, is_undone_by_a_start);
-        self.session.faults.note_start(node);
+
+        let Session { faults, cluster, .. } = &*self.session;
+        if !faults.active_keys(|_| true).is_empty() || !cluster.paused().is_empty() {
+            self.to_dial_again.lock().insert(node.to_owned());
+        }
+    }
+
+    /// Lets the nodes that have started during faults repeat their failed dials, as nodes with a list of seeds do. This is due
+    /// at the end of each fault, because any of them may be the last one that keeps a node apart.
+    pub(super) fn repeat_dials(&self) {
+        let nodes = self.to_dial_again.lock().clone();
+        for node in nodes {
+            let session = self.session.clone();
+            let to_dial_again = self.to_dial_again.clone();
+            self.session.cluster.spawn(async move {
+                if session.cluster.repeat_missed_dials_of(&node).await {
+                    to_dial_again.lock().remove(&node);
+                }
+            });
+        }
     }
 
     /// Takes a node out of the faults that `pick` accepts, and ends those that have no node left.

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::stops::Stops;
 use super::upgrade::judge_builds;
-use crate::run::inject::{FaultInjector, expire};
+use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
@@ -122,7 +122,7 @@ impl ScenarioRunner {
             self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
         }
         self.recover().await;
-        expire::note_end_of_run(&self.session);
+        self.injector.warn_at_end_of_run();
         self.stops.close(&self.monitor).await;
         observing.abort();
         let until = self.session.points.now();

@@ -40,8 +40,6 @@ struct Faults {
     by_id: BTreeMap<String, Vec<Key>>,
     /// When each fault had reached all its nodes. A node that is starting or stopping lets a fault wait.
     completed: BTreeMap<Key, Duration>,
-    /// The nodes that have started during each fault.
-    started_nodes: BTreeMap<Key, BTreeSet<String>>,
     /// How many of the active faults keep nodes apart.
     separating: usize,
     misses: BTreeMap<String, (u64, String)>,
@@ -138,19 +136,6 @@ impl FaultLog {
             }
         }
         emptied
-    }
-
-    /// Notes that a node starts during the active faults.
-    pub(crate) fn note_start(&self, node: &str) {
-        let Faults { active, started_nodes, .. } = &mut *self.faults.lock();
-        for key in &*active {
-            started_nodes.entry(*key).or_default().insert(node.to_owned());
-        }
-    }
-
-    /// The nodes that have started during a fault that has ended.
-    pub(crate) fn take_started_nodes(&self, key: Key) -> BTreeSet<String> {
-        self.faults.lock().started_nodes.remove(&key).unwrap_or_default()
     }
 
     /// Whether a fault with this id has started.

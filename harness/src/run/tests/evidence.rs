@@ -286,15 +286,22 @@ fn a_fault_that_reaches_nothing_gets_a_warning_where_the_run_stays_valid() {
 }
 
 #[test]
-fn an_expire_that_ends_before_its_node_is_disconnected_gets_a_warning() {
-    let file = |hold: &str, then: &str| {
-        format!(
-            "step = [{{ await = 'nodes[0].connections.size() > 0' }}, {{ fault = {{ expire = 'n2', hold = '{hold}' }} }}, {{ sleep = '{then}' }}]"
-        )
-    };
-    warns(&file("1s", "6s"), "it ended while `n2` was still connected");
-    warns(&file("5s", "1s"), "it ended while `n2` was still connected");
-    is_clean(&file("5s", "6s"));
+fn a_fault_of_a_certificate_that_ends_before_its_node_is_disconnected_gets_a_warning() {
+    let file = |steps: &str| format!("step = [{{ await = 'nodes[0].connections.size() > 0' }}, {steps}]");
+    let too_short = "it ended while `n2` was still connected to `n1`; let it last at least 5 s";
+    warns(&file("{ fault = { expire = 'n2', hold = '1s' } }, { sleep = '6s' }"), too_short);
+    warns(&file("{ fault = { expire = 'n2' } }, { sleep = '1s' }"), too_short);
+    warns(&file("{ fault = { expire = 'n2' } }, { rotate = { node = 'n2' } }, { sleep = '6s' }"), too_short);
+
+    let revoke = "{ fault = { revoke = 'n2', hold = '5s' } }, { sleep = '6s' }";
+    warns(
+        &file(&format!("{{ fault = {{ clock = 'n1', offset = '-1h' }} }}, {revoke}")),
+        "whose clock was wrong",
+    );
+    warns(&file(&format!("{{ pause = {{ node = 'n1' }} }}, {revoke}")), "which was paused");
+
+    is_clean(&file(revoke));
+    is_clean(&file("{ fault = { expire = 'n2', hold = '5s' } }, { sleep = '6s' }"));
 }
 
 #[test]

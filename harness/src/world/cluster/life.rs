@@ -232,16 +232,18 @@ impl Cluster {
         join_all(dials.map(async |(node, target)| self.dial(&node, target).await)).await;
     }
 
-    /// Lets one node repeat the dials of its start that failed, except those to nodes that it has met since.
-    pub(crate) async fn repeat_missed_dials_of(&self, name: &str) {
+    /// Lets one node repeat the dials of its start that failed, except those to nodes that it has met since or that are down.
+    /// Returns whether none is left to repeat.
+    pub(crate) async fn repeat_missed_dials_of(&self, name: &str) -> bool {
         // Its start may still be dialing.
         drop(self.locks[name].lock().await);
-        let Ok(node) = self.unpaused(name) else { return };
+        let Ok(node) = self.unpaused(name) else { return false };
 
         let view = node.control.view();
         let mut missed = self.state.lock().missed_dials.get(name).cloned().unwrap_or_default();
-        missed.retain(|target| !view.connections.contains(target));
-        join_all(missed.iter().map(|target| self.dial(&node, target))).await;
+        missed.retain(|target| !view.connections.contains(target) && self.is_running(target));
+        let dials = missed.iter().map(|target| self.dial(&node, target));
+        join_all(dials).await.into_iter().all(|has_connected| has_connected)
     }
 
     /// Returns whether the nodes are connected then.

@@ -237,6 +237,12 @@ impl Cluster {
         running.map(|node| (node.name, node.control.view()))
     }
 
+    /// The nodes that have a connection to this one. A paused node is among them if it had one when it was paused.
+    pub(crate) fn connected_to(&self, name: &str) -> Vec<String> {
+        let connected = self.views().filter(|(_, view)| view.connections.iter().any(|peer| peer == name));
+        connected.map(|(peer, _)| peer).collect()
+    }
+
     /// See [`Backend::between_tasks`].
     pub(crate) fn between_tasks(&self, hook: Hook) {
         self.backend.between_tasks(hook);

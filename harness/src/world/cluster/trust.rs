@@ -93,6 +93,9 @@ impl Cluster {
 
     /// Lets a node load its current identity, if it runs and that has not expired.
     async fn send_identity(&self, name: &str) -> Result<(), NodeError> {
+        // First, because a short certificate may expire while the node is busy.
+        let _lock = self.locks[name].lock().await;
+
         // A node in namespaces does not see the machine's temporary folder.
         let folder = if self.context.settings.in_namespaces {
             self.context.shared.folders.root().and_then(tempfile::tempdir_in)
@@ -111,7 +114,6 @@ impl Cluster {
             state.identity_folders.push(folder);
         }
 
-        let _lock = self.locks[name].lock().await;
         if self.has_wrong_clock(name) {
             self.state.lock().unsure_renewals.insert(name.to_owned());
         }

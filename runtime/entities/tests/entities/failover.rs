@@ -1,6 +1,6 @@
 //! PostgreSQL behind a URL with several hosts, of which some are silent as a dead machine is.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use regatta_entities::Entities;
@@ -10,7 +10,7 @@ use super::postgres::Server;
 use super::processes::Load;
 use super::relay::{Relay, store};
 use super::world::{
-    Do, LONG, SHARDS, Tally, alone, cluster, health, host, identity, run, until, until_spread,
+    Do, LONG, SHARDS, Tally, alone, cluster, health, host, identity, run, until, until_concern, until_spread,
 };
 
 #[test]
@@ -77,6 +77,32 @@ fn a_node_does_not_wait_at_its_start_if_every_host_refuses_its_role() {
         let builder = Entities::<Tally>::builder().store(store).start_timeout(10 * LONG);
         let refused = builder.host(&alone()).await.expect_err("there is no such role");
         assert_eq!(refused.to_string().matches("does not exist").count(), 2, "{refused}");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_host_to_which_postgres_falls_silent_gives_up_its_shards_before_calls_time_out() {
+    let server = Server::start();
+    run(async {
+        let relay = Relay::start(&server, false);
+        let nodes = cluster(3, &identity()).await;
+        let folders = [server.folder(), server.folder(), relay.folder.path()];
+        let builder = |folder| Entities::<Tally>::builder().shards(SHARDS).store(store(&[folder], ""));
+        let hosts = nodes.iter().zip(folders).map(|(node, folder)| host(builder(folder), node));
+        let tallies = join_all(hosts).await.remove(0);
+        until_spread(&nodes).await;
+
+        relay.is_silent.send_replace(true);
+        let begun = Instant::now();
+        until_concern(&nodes[2], "has given up its shards").await;
+        let took = begun.elapsed();
+        println!("the host gives up its shards {took:.1?} after the store fell silent");
+        // Timers set this time, and not the machine's speed. Probing only after the commit has failed would take 12 s.
+        assert!(took < Duration::from_secs(10), "{took:?}");
+
+        let keys: Vec<String> = (0..100).map(|key| key.to_string()).collect();
+        assert_eq!(join_all(keys.iter().map(|key| tallies.call(key, Do::Add))).await, vec![Ok(1); 100]);
     });
 }
 

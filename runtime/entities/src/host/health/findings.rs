@@ -147,6 +147,18 @@ impl Findings {
         self.raise(concern, Finding { text, target, until: Some(now + lasts) });
     }
 
+    /// Whether a finding is raised, and does not end by itself.
+    pub(crate) fn is_lasting(&self, concern: Concern) -> bool {
+        self.raised.lock().get(&concern).is_some_and(|finding| finding.until.is_none())
+    }
+
+    /// Lets a finding end after a while, unless it is raised again.
+    pub(crate) fn let_lapse(&self, concern: Concern, now: Instant) {
+        if let Some(finding) = self.raised.lock().get_mut(&concern) {
+            finding.until = Some(now + LASTS);
+        }
+    }
+
     /// Ends the finding of a timer of this key, which would otherwise last until the timer's next try.
     pub(crate) fn timers_changed(&self, key: &str) {
         let is_about_key = |finding: &Finding| finding.target == Some(self.target(key));

@@ -49,9 +49,23 @@ pub(crate) async fn watch(host: Arc<Host>) {
         } else if let Some(error) = fails_to_open_alone(&host).await {
             take_no_shards(&host, &error, back_off.next(host.now())).await;
         } else {
+            let_failed_write_lapse(&host).await;
             continue;
         }
         back_off.ended(host.now());
+    }
+}
+
+/// Only a write that succeeds clears [`Concern::Writes`], and none follows if the shard of the failed one has moved away.
+async fn let_failed_write_lapse(host: &Host) {
+    let findings = &host.health.findings;
+    let tries_again = || host.terms.unopened.failing_for(Duration::ZERO, host.now()).is_some();
+    if findings.is_lasting(Concern::Writes)
+        && !tries_again()
+        && !fails(host, PROBE_WITHIN).await
+        && !tries_again()
+    {
+        findings.let_lapse(Concern::Writes, host.now());
     }
 }
 
@@ -127,9 +141,10 @@ async fn has_witness(host: &Host, question: Question) -> bool {
     replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true))))
 }
 
-/// Whether a commit runs into its timeout, while a read gets no answer either and another host reaches the store.
+/// Whether the store has been silent to this node until an operation has failed, while another host has reached it.
 ///
-/// This probes while the commit waits. [`is_cut_alone`] begins only after that, and needs seven more seconds for a silent store.
+/// This gathers its evidence while a commit waits. [`is_cut_alone`] begins only after that has failed, and needs seven more
+/// seconds for a silent store.
 async fn is_silent_alone(host: &Host) -> bool {
     let commit_under_way = || *host.commits.sent_at.lock();
     let Some((store, sent_at)) = host.store().zip(commit_under_way()) else { return false };
@@ -138,45 +153,46 @@ async fn is_silent_alone(host: &Host) -> bool {
         return false;
     }
 
-    let is_witnessed = async {
-        // The read usually answers first, so a store that is only busy gets no probes from witnesses.
-        sleep(&host.runtime, LOOK_EVERY).await;
+    // A commit that only waits for a lock does not delay a read. So a store that is merely busy gets no probes from witnesses.
+    let mut read = store.due(host.kind, vec![0], 0, 1);
+    let witness = async {
+        sleep(&host.runtime, READ_WITHIN).await;
         has_witness(host, Question::Probe).await
     };
-    let commit_fails_alone = async {
-        let is_alone = tokio::select! {
-            biased;
-            () = sleep(&host.runtime, WITNESS_WITHIN.saturating_sub(waited)) => false,
-            is_witnessed = is_witnessed => is_witnessed,
-        };
-        while is_alone && commit_under_way() == Some(sent_at) && !has_trouble(host) {
+    let is_witnessed = tokio::select! {
+        biased;
+        _ = &mut read => false,
+        () = sleep(&host.runtime, WITNESS_WITHIN.saturating_sub(waited)) => false,
+        is_witnessed = witness => is_witnessed,
+    };
+    if !is_witnessed {
+        return false;
+    }
+
+    let commit_ends = async {
+        while commit_under_way() == Some(sent_at) && !has_trouble(host) {
             sleep(&host.runtime, LOOK_SOON).await;
         }
-        if !is_alone || !has_trouble(host) {
-            return false;
-        }
-
-        let read_waited = host.now().saturating_duration_since(sent_at + waited);
-        sleep(&host.runtime, PROBE_WITHIN.saturating_sub(read_waited)).await;
-        true
     };
-
-    // A commit that only waits for a lock does not delay a read.
+    // An error of the read is no answer: at the timeout of the commit, PostgreSQL's store ends all its operations.
     tokio::select! {
         biased;
-        _ = store.due(host.kind, vec![0], 0, 1) => false,
-        fails_alone = commit_fails_alone => fails_alone,
+        Ok(_) = read => return false,
+        () = commit_ends => {}
     }
+
+    // The node may only have lost its connections, and then gets new ones at once.
+    fails(host, LOOK_EVERY).await
 }
 
 /// Whether this node fails before and after another one has succeeded. So a store that returns for all is not taken for that.
 async fn is_cut_alone(host: &Host) -> bool {
-    if !fails(host).await || !has_witness(host, Question::Probe).await {
+    if !fails(host, PROBE_WITHIN).await || !has_witness(host, Question::Probe).await {
         return false;
     }
 
     sleep(&host.runtime, LOOK_EVERY).await;
-    fails(host).await
+    fails(host, PROBE_WITHIN).await
 }
 
 fn has_trouble(host: &Host) -> bool {
@@ -184,14 +200,15 @@ fn has_trouble(host: &Host) -> bool {
     findings.has(Concern::Writes) || findings.has(Concern::Reads) || !host.node.has_lease()
 }
 
-async fn fails(host: &Host) -> bool {
+/// Whether the node has trouble, and a probe does not succeed in time.
+async fn fails(host: &Host, within: Duration) -> bool {
     if !has_trouble(host) {
         return false;
     }
     tokio::select! {
         biased;
         result = probe(host) => result.is_err(),
-        () = sleep(&host.runtime, PROBE_WITHIN) => true,
+        () = sleep(&host.runtime, within) => true,
     }
 }
 
@@ -220,6 +237,8 @@ const OPEN_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// While a verdict waits only for the end of a commit.
 const LOOK_SOON: Duration = Duration::from_millis(100);
+/// Far more than a read takes, and short enough to leave a witness at least a second.
+const READ_WITHIN: Duration = Duration::from_millis(500);
 /// Counted from the start of a commit that gets no answer. If all hosts lose their connections, as in a fail-over, none has
 /// dialed again by then: their commits begin within a second, and PostgreSQL's have a timeout of 5 s.
 const WITNESS_WITHIN: Duration = Duration::from_millis(3_500);

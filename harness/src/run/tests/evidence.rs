@@ -305,6 +305,23 @@ fn a_fault_of_a_certificate_that_ends_before_its_node_is_disconnected_gets_a_war
 }
 
 #[test]
+fn a_step_that_needs_a_valid_certificate_fails_instead_of_passing_without_effect() {
+    let fails = |steps: &str, words: &str| {
+        let report = played(&format!("step = [{steps}]"));
+        assert_eq!(report.outcome, Outcome::Fail);
+        assert!(report.findings[0].message.contains(words), "{:#?}", report.findings);
+    };
+    fails(
+        "{ fault = { clock = 'n1', offset = '-1h' } }, { rotate = { node = 'n1' } }",
+        "node `n1` refuses its new identity",
+    );
+    fails(
+        "{ fault = { expire = 'n2' } }, { sleep = '6s' }, { restart = { node = 'n2' } }",
+        "node `n2` did not start: the certificate was valid until",
+    );
+}
+
+#[test]
 fn a_kind_that_is_not_answered_again_gets_a_warning_unless_it_may_be_refused() {
     let steps = "{ sleep = '1s' }, { restart = { node = 'n1' } }, { sleep = '2s' }";
     for kind in ["read", "write"] {

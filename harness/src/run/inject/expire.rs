@@ -1,7 +1,7 @@
 //! The fault `expire`.
 //!
 //! A certificate cannot be shortened, so the node gets a new one that is about to expire. A pause, a cut or a wrong clock can
-//! let the node go on although that one has expired, so its certificates are then revoked.
+//! keep the node connected after that certificate has expired. All its certificates are then revoked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn issue_short_certificate(session: &Session, node: &str) -> Result<bool, 
     let issued_at = Instant::now();
     cluster.renew(node, Some(EXPIRES_AFTER), session.faults.standing_of(node)).await?;
 
-    // A node that was starting has let it wait.
+    // The certificate has to wait while the node starts, and may then expire before the peers see it.
     let is_late = issued_at.elapsed() > EXPIRES_AFTER / 2;
     Ok(is_late || cluster.has_wrong_clock(node) || cluster.paused().iter().any(|paused| paused == node))
 }

@@ -16,7 +16,7 @@ impl FaultInjector {
         self.session.faults.by_steps.lock().paused.insert(node.to_owned());
         self.session.cluster.pause(node, true).await?;
 
-        // The node may have started in the meantime, which has removed it.
+        // A start of the node during that wait has removed the entry.
         self.session.faults.by_steps.lock().paused.insert(node.to_owned());
         Ok(())
     }

@@ -98,7 +98,7 @@ fn a_host_to_which_postgres_falls_silent_gives_up_its_shards_before_calls_time_o
         until_concern(&nodes[2], "has given up its shards").await;
         let took = begun.elapsed();
         println!("the host gives up its shards {took:.1?} after the store fell silent");
-        // Timers set this time, and not the machine's speed. Probing only after the commit has failed would take 12 s.
+        // Calls time out after 10 s by default. The commit's timeout of 5 s decides this time, and not the machine's speed.
         assert!(took < Duration::from_secs(10), "{took:?}");
 
         let keys: Vec<String> = (0..100).map(|key| key.to_string()).collect();

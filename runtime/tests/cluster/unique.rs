@@ -129,11 +129,14 @@ fn a_candidate_can_be_a_supervisors_child_and_the_body_ends_with_it() {
         // A killed candidate is restarted and competes again.
         let first = at(&board.starts(1).await[0].0);
         let children = supervisors[first].which_children(nodes[first].runtime()).await.expect("it lives");
-        let candidate = children[0].pid().expect("it runs");
-        nodes[first].runtime().kill(candidate);
+        let candidate = children[0].pid().and_then(|pid| nodes[first].runtime().process_handle(pid));
+        let candidate = candidate.expect("it runs");
+        candidate.kill();
+        // The body may run elsewhere before the supervisor is notified. Only `join` waits for that.
+        assert_eq!(candidate.join().await, ExitReason::Killed);
         let second = at(&board.starts(2).await[1].0);
         let children = supervisors[first].which_children(nodes[first].runtime()).await.expect("it lives");
-        assert!(children[0].pid().is_some_and(|pid| pid != candidate), "{children:?}");
+        assert!(children[0].pid().is_some_and(|pid| pid != candidate.pid()), "{children:?}");
 
         // The candidate ends with its supervisor, and the body runs on another node.
         let rt = nodes[second].runtime();

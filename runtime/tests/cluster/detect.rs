@@ -1,5 +1,7 @@
 //! Failure detection over UDP.
 
+use std::net::UdpSocket;
+
 use regatta::cluster::{DisconnectReason, DownCause, NodeChange, NodeEvents};
 use regatta::{ClusterCa, ClusterNode, NodeId, Received, Runtime};
 
@@ -43,12 +45,15 @@ fn a_killed_node_is_detected_as_down_and_detected_again_after_its_restart() {
         let mut events = a.node_events();
         // Its loop stops without closing any connection.
         let _dead = c.kill().await;
+        // Otherwise another test could get the port in the seconds until the restart.
+        let reserved = UdpSocket::bind(addr).expect("the port is free");
         let NodeChange::Down { evidence } = change_of(&mut events, "c").await else { panic!("not down") };
         assert_eq!(evidence.cause, DownCause::Disconnected(DisconnectReason::Silence));
         assert_eq!(a.down_evidence("c"), Some(*evidence));
         assert!(matches!(watcher.next().await, Received::Down { .. }));
         assert_eq!(a.whereis_global("svc"), None);
         agree([&a, &b]).await;
+        drop(reserved);
         let again = ClusterNode::bind("c", Runtime::new(), addr, &c_id).expect("it starts");
         assert_eq!(change_of(&mut events, "c").await, NodeChange::Up);
         agree([&a, &b, &again]).await;

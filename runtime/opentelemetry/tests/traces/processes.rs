@@ -20,10 +20,11 @@ fn a_request_is_one_trace_through_three_processes_two_entities_and_a_message() {
     let mut collector = tokio.block_on(Collector::start());
     let shop = Shop::start(&collector.url);
 
-    // The first is not sampled, so no node may export anything of it.
-    assert_eq!(shop.buy("secret gift", &format!("00-{:032x}-00f067aa0ba902b7-00", 1)), "200");
-    assert_eq!(shop.buy("secret gift", &format!("00-{TRACE:032x}-00f067aa0ba902b7-01")), "200");
-    assert_eq!(shop.buy("secret poison", "nonsense"), "500");
+    // The first is not sampled, so no node may export anything of it. It has another key, because a message that overtakes
+    // an earlier one of the same sender is undone and received again, with a second span.
+    assert_eq!(shop.buy("bob", "secret gift", &format!("00-{:032x}-00f067aa0ba902b7-00", 1)), "200");
+    assert_eq!(shop.buy("alice", "secret gift", &format!("00-{TRACE:032x}-00f067aa0ba902b7-01")), "200");
+    assert_eq!(shop.buy("alice", "secret poison", "nonsense"), "500");
 
     let spans = tokio.block_on(collector.expect(&[
         "POST /carts/{customer}",
@@ -56,7 +57,7 @@ fn a_silent_collector_holds_up_no_request_and_the_log_says_that_spans_are_lost()
     let shop = Shop::start(&format!("http://{}", silent.local_addr().expect("it is bound")));
 
     for _ in 0..QUEUE_SPANS {
-        assert_eq!(shop.buy("tea", ""), "200");
+        assert_eq!(shop.buy("alice", "tea", ""), "200");
     }
     shop.nodes[0].logged("SpanDroppingStarted");
 }
@@ -123,11 +124,11 @@ impl Shop {
     }
 
     /// Returns the status.
-    fn buy(&self, item: &str, traceparent: &str) -> String {
+    fn buy(&self, customer: &str, item: &str, traceparent: &str) -> String {
         let mut stream = TcpStream::connect(&self.front).expect("the front listens");
         let headers =
             format!("traceparent: {traceparent}\r\ntracestate: vendor=x\r\ncontent-length: {}", item.len());
-        let request = format!("POST /carts/alice HTTP/1.0\r\n{headers}\r\n\r\n{item}");
+        let request = format!("POST /carts/{customer} HTTP/1.0\r\n{headers}\r\n\r\n{item}");
         stream.write_all(request.as_bytes()).expect("it is sent");
 
         let mut response = String::new();

@@ -126,7 +126,12 @@ impl Tallies {
 
     /// Updates the copy of a tally in another OS process, for a load that waits for it.
     pub(crate) fn mirror(&self, label: &str, counts: TallyCounts) {
-        *self.0.lock().mirrored.entry(label.to_owned()).or_default().lock() = counts;
+        let tally = self.0.lock().mirrored.entry(label.to_owned()).or_default().clone();
+        let mut held = tally.lock();
+        // Several threads of the harness send counts, so older ones can arrive later.
+        if counts.messages >= held.messages {
+            *held = counts;
+        }
     }
 
     /// The counts of this OS process.

@@ -95,8 +95,8 @@ struct State {
     paused: bool,
     /// Whether its services have got a `SIGTERM`.
     is_signalled: bool,
-    /// While it runs a load: the label of the receiver, whose tally it needs.
-    load: Option<String>,
+    /// The label of the receiver of each load that it runs. It needs their tallies.
+    receivers: Vec<String>,
 }
 
 impl ChildProcess {
@@ -169,8 +169,14 @@ impl ChildProcess {
         }
     }
 
+    /// Sends the node a receiver's counts. They include earlier starts of the receiver's node, so they never fall.
+    fn send_tally(&self, label: &str) {
+        let counts = self.context.shared.tallies.total().remove(label).unwrap_or_default();
+        self.write(&ToNode::Tally { label: label.to_owned(), counts });
+    }
+
     /// Takes in what is new, and passes it on to the other nodes that need it: its processes to all, and the
-    /// tally of a load's receiver to the node that runs the load.
+    /// tally of each load's receiver to the node that runs the load.
     fn import(&self, report: Report) {
         let shared = &self.context.shared;
         if let Some(update) = report.state {
@@ -181,9 +187,9 @@ impl ChildProcess {
                 if before != update.registry {
                     other.write(&ToNode::Registry(update.registry.clone()));
                 }
-                let load = other.state.lock().load.clone();
-                if let Some((label, counts)) = load.and_then(|label| update.tallies.get_key_value(&label)) {
-                    other.write(&ToNode::Tally { label: label.clone(), counts: *counts });
+                let receivers = other.state.lock().receivers.clone();
+                for label in receivers.iter().filter(|label| update.tallies.contains_key(*label)) {
+                    other.send_tally(label);
                 }
             }
         }
@@ -312,12 +318,14 @@ impl NodeControl for ChildProcess {
         }
         let signals = matches!(command, NodeCommand::BeginShutdown { by_signal: true });
         self.state.lock().is_signalled |= signals;
-        let is_load = matches!(command, NodeCommand::Load { .. });
-        if let NodeCommand::Load { label, .. } = &command {
+        let receiver = match &command {
+            NodeCommand::Load { label, .. } => Some(label.clone()),
+            _ => None,
+        };
+        if let Some(label) = &receiver {
             // The receiver may be in another process. Its tally is passed on while the load runs.
-            let counts = self.context.shared.tallies.total().remove(label).unwrap_or_default();
-            self.write(&ToNode::Tally { label: label.clone(), counts });
-            self.state.lock().load = Some(label.clone());
+            self.state.lock().receivers.push(label.clone());
+            self.send_tally(label);
         }
         let reply = self.request(|number| ToNode::Command { number, command });
         Box::pin(async move {
@@ -325,8 +333,12 @@ impl NodeControl for ChildProcess {
             if signals {
                 self.terminate();
             }
-            if is_load {
-                self.state.lock().load = None;
+            if let Some(label) = receiver {
+                // Another load may have the same receiver, so only one entry goes.
+                let receivers = &mut self.state.lock().receivers;
+                if let Some(at) = receivers.iter().position(|receiver| *receiver == label) {
+                    receivers.swap_remove(at);
+                }
             }
             reply
         })

@@ -200,6 +200,14 @@ struct Packet {
     data: BytesMut,
 }
 
+/// A node whose processor limits its rate.
+#[derive(Debug)]
+struct SlowSender {
+    datagram_time: Duration,
+    /// When it can send the next datagram.
+    free_at: Instant,
+}
+
 /// The simulated nodes and their network.
 #[derive(Debug)]
 pub struct Mesh {
@@ -217,6 +225,8 @@ pub struct Mesh {
     shared_queue: Option<Duration>,
     /// Share of overtaken datagrams in thousandths, by sender.
     reordering: BTreeMap<usize, u32>,
+    /// The nodes that take time to send.
+    slow_senders: BTreeMap<usize, SlowSender>,
     /// When each direction has sent what waits for it.
     free_at: BTreeMap<(usize, usize), Instant>,
     flying: BTreeMap<(Instant, u64), Packet>,
@@ -248,6 +258,7 @@ impl Mesh {
             bandwidth: None,
             shared_queue: None,
             reordering: BTreeMap::new(),
+            slow_senders: BTreeMap::new(),
             free_at: BTreeMap::new(),
             flying: BTreeMap::new(),
             timers: BTreeSet::new(),
@@ -410,6 +421,11 @@ impl Mesh {
         self.reordering.insert(from, permille);
     }
 
+    /// From now on, a node needs this long to send a datagram, and sends one at a time.
+    pub fn slow_down(&mut self, node: usize, datagram_time: Duration) {
+        self.slow_senders.insert(node, SlowSender { datagram_time, free_at: self.now });
+    }
+
     /// Stops a node without a close frame.
     pub fn crash(&mut self, node: usize) {
         self.nodes[node].state = State::Crashed;
@@ -497,7 +513,9 @@ impl Mesh {
     /// Updates when a node's engine wants to be called.
     fn schedule(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let due = node.engine.poll_timeout().filter(|_| node.state == State::Running);
+        let free_at = self.slow_senders.get(&index).map(|slow| slow.free_at).filter(|at| *at > self.now);
+        let due = node.engine.poll_timeout().into_iter().chain(free_at).min();
+        let due = due.filter(|_| node.state == State::Running);
         if let Some(before) = std::mem::replace(&mut node.due, due) {
             self.timers.remove(&(before, index));
         }
@@ -522,7 +540,14 @@ impl Mesh {
         engine.process(self.now, host);
         let mut buffer = Vec::new();
         let mut sent = Vec::new();
-        while let Some(transmit) = engine.poll_transmit(self.now, 8, &mut buffer) {
+        let mut slow = self.slow_senders.get_mut(&index);
+        let datagrams_max = if slow.is_some() { 1 } else { 8 };
+        while slow.as_ref().is_none_or(|slow| slow.free_at <= self.now)
+            && let Some(transmit) = engine.poll_transmit(self.now, datagrams_max, &mut buffer)
+        {
+            if let Some(slow) = &mut slow {
+                slow.free_at = self.now + slow.datagram_time;
+            }
             let size = transmit.segment_size.unwrap_or(transmit.size);
             sent.extend(
                 buffer[..transmit.size].chunks(size).map(|data| (transmit.destination, BytesMut::from(data))),

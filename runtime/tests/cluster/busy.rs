@@ -64,7 +64,7 @@ async fn a_full_queue_admits_other_senders_and_sends_them_first() {
     }
     let place = |len| sizes.iter().position(|it| *it == len).expect("it has arrived");
     assert!(place(5) < flood / 2, "{} of {flood} came first", place(5));
-    assert!(place(MIB) < flood, "it has shared the path with the flood");
+    assert!(place(MIB) < flood, "the large message has waited for the whole flood");
 }
 
 #[tokio::test]

@@ -189,6 +189,24 @@ fn a_large_body_does_not_wait_for_the_larger_bodies_of_others() {
 }
 
 #[test]
+fn a_large_body_does_not_wait_for_a_flood_that_the_processor_limits() {
+    for way in [Way::Ordered(KIB), Way::Unordered(KIB)] {
+        // The path has room, so QUIC always has something left when it is given more.
+        let mut mesh = pair(10_000);
+        mesh.slow_down(0, Duration::from_millis(1));
+        flood(&mut mesh, 1, way, 8 * MIB);
+        mesh.run_for(Duration::from_millis(100));
+
+        let before = arrived(&mesh)[&1];
+        delay(&mut mesh, |out| queued(out.message(SMALL, SINK, &[0; 100 * KIB])));
+
+        // The flood has as many turns as the body, and a head start of the bytes that QUIC had taken.
+        let flooded = arrived(&mesh)[&1] - before;
+        assert!(flooded < 250 * KIB, "{flooded} bytes of {way:?} came first");
+    }
+}
+
+#[test]
 fn smaller_bodies_do_not_keep_a_larger_one_waiting_for_ever() {
     let mut mesh = pair(100);
     (100..164).for_each(|from| flood(&mut mesh, from, Way::Ordered(70 * KIB), MIB));

@@ -1,4 +1,4 @@
-//! Stream kinds, by the first byte of a unidirectional stream, and priorities.
+//! Stream kinds, by the first byte of a unidirectional stream, and the priority of the control stream.
 
 /// A lane; followed by its number (1 byte).
 pub(crate) const STREAM_LANE: u8 = 1;
@@ -8,7 +8,6 @@ pub(crate) const STREAM_BULK: u8 = 2;
 pub(crate) const BULK_PREFACE_BYTES: usize = 17;
 /// Whole frames of unordered messages, up to the end of the stream.
 pub(crate) const STREAM_UNORDERED: u8 = 3;
-pub(crate) const PRIORITY_CONTROL: i32 = 2;
-/// Lanes, queries, and unordered messages that are written at once.
-pub(crate) const PRIORITY_LANE: i32 = 1;
-pub(crate) const PRIORITY_BULK: i32 = 0;
+/// All other streams keep QUIC's default of 0. While the processor or pacing limits a flood, QUIC never runs empty, so a
+/// stream with a lower priority than the flood's would wait until the flood ends.
+pub(crate) const PRIORITY_CONTROL: i32 = 1;

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, Dir, StreamId};
 
-use super::streams::{PRIORITY_LANE, STREAM_UNORDERED};
+use super::streams::STREAM_UNORDERED;
 use super::writer::Writer;
 use crate::limits::UNORDERED_BYTES_MAX;
 use crate::wire::codec;
@@ -76,8 +76,6 @@ impl Unordered {
         while !self.waiting.is_empty()
             && let Some(stream) = quic.streams().open(Dir::Uni)
         {
-            // Cannot fail on a new stream.
-            let _ = quic.send_stream(stream).set_priority(PRIORITY_LANE);
             let mut writer = Writer::default();
             writer.push(self.waiting.pop_front().expect("it is not empty"));
             writer.opened_with(stream, Bytes::from_static(&[STREAM_UNORDERED]));

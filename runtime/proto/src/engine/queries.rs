@@ -14,7 +14,6 @@ use super::connection::{Exchange, PeerConnection, Phase, Purpose, Stop, live};
 use super::state::Engine;
 use crate::access::{Rate, Request};
 use crate::connection::close::{CloseCode, CloseReason};
-use crate::connection::streams::PRIORITY_LANE;
 use crate::connection::writer::Writer;
 use crate::host::{CallError, CallOutcome, Event, Host, PeerConnectionId};
 use crate::limits::{CONTROL_FRAME_BYTES_MAX, NEVER};
@@ -260,7 +259,6 @@ pub(super) fn write(connection: &mut PeerConnection) {
         };
         // Exchanges are few and small, so all blocked streams are simply tried again.
         writer.unblocked();
-        let _ = quic.send_stream(*id).set_priority(PRIORITY_LANE);
         writer.write(quic);
         if !writer.is_empty() {
             return true;

@@ -11,7 +11,7 @@ use quinn_proto::{Connection, Dir, StreamId};
 use rustc_hash::FxHashMap;
 
 use crate::connection::flow::Flow;
-use crate::connection::streams::{BULK_PREFACE_BYTES, PRIORITY_BULK, STREAM_BULK, STREAM_UNORDERED};
+use crate::connection::streams::{BULK_PREFACE_BYTES, STREAM_BULK, STREAM_UNORDERED};
 use crate::connection::writer::Writer;
 use crate::limits::{BULK_BYTES_MIN, BULK_IN_FLIGHT_BYTES_MAX};
 
@@ -112,8 +112,6 @@ impl Bodies {
     /// Opens a stream for a body, or for the frame of an unordered message. `None` if the peer allows no more streams.
     pub(super) fn open(&mut self, quic: &mut Connection, flow: Flow, body: &Bytes) -> Option<Opened> {
         let stream = quic.streams().open(Dir::Uni)?;
-        // Cannot fail on a new stream.
-        let _ = quic.send_stream(stream).set_priority(PRIORITY_BULK);
 
         let number = self.next_number;
         let mut preface = BytesMut::with_capacity(BULK_PREFACE_BYTES);

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, Dir, StreamId};
 
-use crate::connection::streams::{PRIORITY_LANE, STREAM_LANE};
+use crate::connection::streams::STREAM_LANE;
 use crate::connection::writer::Writer;
 use crate::limits::LANES;
 use crate::wire::frame;
@@ -82,7 +82,6 @@ impl Lanes {
         let writer = &mut self.lanes[index].writer;
         if writer.stream().is_none() {
             let Some(stream) = quic.streams().open(Dir::Uni) else { return false };
-            let _ = quic.send_stream(stream).set_priority(PRIORITY_LANE);
             writer.opened_with(stream, Bytes::copy_from_slice(&[STREAM_LANE, index as u8]));
         }
         true

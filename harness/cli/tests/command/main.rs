@@ -19,6 +19,7 @@ mod evidence;
 mod explore;
 mod exports;
 mod files;
+mod floods;
 mod folder;
 mod forget;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]

@@ -9,6 +9,7 @@ use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
 
 use super::requests::RowsError;
+use super::source::REPLY_WITHIN;
 
 /// Why a load has no figures: the run proves nothing about speed.
 #[derive(Debug, Error)]
@@ -24,6 +25,18 @@ pub(crate) enum LoadError {
     /// No message came back, or none arrived.
     #[error("nothing was measured: no message came back, or none arrived")]
     Nothing,
+    /// No message of a flood has arrived in time.
+    #[error(
+        "nothing was measured: no message has arrived whole during the `duration`, or within {} s; if the path is too \
+         slow for that, use a smaller `payload`",
+        REPLY_WITHIN.as_secs()
+    )]
+    NoArrival,
+    /// A flood has no rate, because virtual time has not passed.
+    #[error(
+        "the flood took no virtual time, so it has no rate; send it to another node, or use another world"
+    )]
+    NoTime,
     /// No request was answered.
     #[error("nothing was measured, because every request has failed: {0}")]
     AllFailed(Failures),

@@ -77,7 +77,10 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid, tally: &Tally) -> R
     let replies = last - before;
     let (elapsed, counted) = timed.unwrap_or((begun.elapsed(), replies));
     if counted == 0 {
-        return Err(LoadError::Nothing);
+        return Err(LoadError::NoArrival);
+    }
+    if elapsed.is_zero() {
+        return Err(LoadError::NoTime);
     }
     let mut figures = Figures {
         model: load.model.name().to_owned(),

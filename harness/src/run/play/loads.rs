@@ -3,17 +3,20 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta::Pid;
 use regatta_node::history::EventKind;
 use regatta_node::load::merge_nodes;
 use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, conditions};
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome, RequestTimes, WRONG_BODIES};
-use regatta_scenario::model::{Load, Point, Tolerance};
+use regatta_scenario::model::{Load, LoadModel, Point, Tolerance};
 use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
 use tokio::sync::MutexGuard;
+use tokio::time::timeout;
 
 use super::runner::ScenarioRunner;
 use super::totals;
@@ -55,6 +58,15 @@ impl ScenarioRunner {
                         name_text(&load.id)
                     ));
                 }
+                if matches!(load.model, LoadModel::Flood) && figures.replies > figures.requests {
+                    session.warn(format!(
+                        "load `{}` has sent {} messages and counted {}, so its rate is too high and a loss could be hidden; \
+                         give a flood a receiver of its own",
+                        name_text(&load.id),
+                        figures.requests,
+                        figures.replies
+                    ));
+                }
                 for (kind, count) in Hindrances::read(&figures.log).by_count() {
                     session.note(format!("load `{}`: {count} × {kind}", name_text(&load.id)));
                 }
@@ -83,6 +95,9 @@ impl ScenarioRunner {
             for address in load.round.receivers() {
                 to.push(self.look_up(from, address).await?);
             }
+            if let (LoadModel::Flood, Some(receiver)) = (&load.model, to.first()) {
+                self.collect_tally(*receiver).await;
+            }
             let label =
                 to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
             senders.push((node, NodeCommand::Load { load: index, to, label }));
@@ -99,6 +114,20 @@ impl ScenarioRunner {
             figures.set(WRONG_BODIES, count as f64);
         }
         Ok(figures)
+    }
+
+    /// Waits for the receiver's current count, from which a flood begins. A node in another OS process reports it with a
+    /// delay, so the flood would count earlier messages as its own.
+    async fn collect_tally(&self, receiver: Pid) {
+        if matches!(self.session.world, World::Sim | World::Inproc) {
+            return;
+        }
+
+        let has_receiver = |node: &NodeHandle| node.control_pid.incarnation() == receiver.incarnation();
+        if let Some(node) = self.unpaused_nodes().find(has_receiver) {
+            // A node reports before it replies. If it is silent, the flood begins with the last report.
+            let _silent = timeout(TALLY_WITHIN, node.ask::<bool>(NodeCommand::IsIdle)).await;
+        }
     }
 
     async fn measure_slices(
@@ -159,3 +188,6 @@ fn mark_absent(figures: &mut Figures, scenario: &Scenario, load: &Load, world: W
 fn counts_loss(scenario: &Scenario) -> bool {
     conditions(scenario).flat_map(Condition::words).any(|word| word == "errors")
 }
+
+/// A node replies within milliseconds, unless a process blocks its thread or a pause has just begun.
+const TALLY_WITHIN: Duration = Duration::from_secs(5);

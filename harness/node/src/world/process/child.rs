@@ -171,8 +171,9 @@ impl ChildProcess {
 
     /// Sends the node a receiver's counts. They include earlier starts of the receiver's node, so they never fall.
     fn send_tally(&self, label: &str) {
-        let counts = self.context.shared.tallies.total().remove(label).unwrap_or_default();
-        self.write(&ToNode::Tally { label: label.to_owned(), counts });
+        if let Some(counts) = self.context.shared.tallies.total().remove(label) {
+            self.write(&ToNode::Tally { label: label.to_owned(), counts });
+        }
     }
 
     /// Takes in what is new, and passes it on to the other nodes that need it: its processes to all, and the

@@ -50,7 +50,7 @@ const DETECTED_BY: &[(Bug, &str, u64)] = &[
     (Bug::GroupsNotResent, "groups/across-nodes", 1),
     (Bug::ClockSetBack, "names/slow-clock", 1),
     (Bug::DamagedIsReported, "detect/statuses", 1),
-    (Bug::OneSenderWoken, "partition/every-wait", 1),
+    (Bug::OneSenderWoken, "busy/all-senders-wake", 1),
     (Bug::SuspectStays, "detect/statuses", 1),
     (Bug::WrongDownRemoved, "monitors/removed", 1),
     (Bug::LaneOfTheServer, "order/hasty-calls", 1),

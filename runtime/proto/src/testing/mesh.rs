@@ -1,7 +1,4 @@
-//! A simulation for protocol tests: engines, a network and a clock, all virtual and reproducible from a seed.
-//!
-//! Time jumps from one event to the next, so an hour of silence takes milliseconds. Nothing is async: a test
-//! acts, runs the simulation until a condition holds or time is up, and checks the result.
+//! The simulated nodes, their network and their clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -9,93 +6,13 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 
-use crate::access::Principal;
+use super::host::RecordingHost;
 use crate::connection::outgoing::Outgoing;
 use crate::engine::{Engine, EngineConfig};
-use crate::host::{ConnectError, Event, Host, NodeChange, PeerConnectionId};
-use crate::id::{Name, NodeId, Pid};
+use crate::host::{ConnectError, Event, NodeChange, PeerConnectionId};
+use crate::id::NodeId;
 use crate::route::{PathKind, Route, StreamCommand, StreamEvent};
-use crate::signal::{Delivery, Signal, Target, TargetRef};
-use crate::wire::mark::Mark;
-
-/// A host that records everything.
-#[derive(Debug, Default)]
-pub struct RecordingHost {
-    /// Every delivered signal.
-    pub delivered: Vec<(Pid, Target, Signal)>,
-    /// Serials of processes that do not exist here. Signals to them are recorded as well.
-    pub missing: BTreeSet<u64>,
-    /// The names of processes, by serial.
-    pub names: BTreeMap<u64, String>,
-    /// Every event, in order.
-    pub events: Vec<Event>,
-    /// State changes of other nodes as this node sees them, in order, with the elapsed time.
-    pub node_changes: Vec<(Duration, NodeId, NodeChange)>,
-    elapsed: Duration,
-    marks: Vec<Mark>,
-}
-
-impl RecordingHost {
-    /// The marks of the delivered requests and replies that had one, in order.
-    #[must_use]
-    pub fn marks(&self) -> &[Mark] {
-        &self.marks
-    }
-}
-
-/// An engine with all features.
-fn engine(config: EngineConfig) -> Engine {
-    let mut engine = Engine::new(config);
-    engine.announce_encodings();
-    engine.announce_trace_contexts();
-    engine.announce_child_starts();
-    engine
-}
-
-impl Host for RecordingHost {
-    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
-        self.marks.push(mark);
-        self.deliver(from, to, signal);
-    }
-
-    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
-        let to = match to {
-            TargetRef::Serial(serial) => Target::Serial(serial),
-            TargetRef::Name(name) => Target::Name(name.parse().expect("tests use names")),
-            TargetRef::Group(name) => Target::Group(name.parse().expect("tests use names")),
-        };
-        let missing = matches!(to, Target::Serial(serial) if self.missing.contains(&serial));
-        self.delivered.push((from, to, signal));
-        if missing { Delivery::NoProc } else { Delivery::Delivered }
-    }
-
-    fn event(&mut self, event: Event) {
-        if let Event::NodeChanged { node, change } = &event {
-            self.node_changes.push((self.elapsed, node.clone(), change.clone()));
-        }
-        self.events.push(event);
-    }
-
-    fn wall_ms(&self) -> u64 {
-        u64::try_from(self.elapsed.as_millis()).expect("a test does not take that long")
-    }
-
-    fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool {
-        self.names.get(&serial).is_some_and(|name| matches(&Name::new(name).into_iter().collect()))
-    }
-
-    fn names_epoch(&self) -> u64 {
-        0
-    }
-
-    fn factory_of(&self, _: u64, _: &Principal) -> Option<Name> {
-        None
-    }
-
-    fn children(&self, _: &Principal) -> usize {
-        0
-    }
-}
+use crate::signal::Signal;
 
 /// One node of the simulation.
 #[derive(Debug)]
@@ -605,4 +522,13 @@ impl Mesh {
         self.random ^= self.random << 17;
         self.random % below
     }
+}
+
+/// An engine with all features.
+fn engine(config: EngineConfig) -> Engine {
+    let mut engine = Engine::new(config);
+    engine.announce_encodings();
+    engine.announce_trace_contexts();
+    engine.announce_child_starts();
+    engine
 }

@@ -61,7 +61,7 @@ impl ScenarioRunner {
                 if matches!(load.model, LoadModel::Flood) && figures.replies > figures.requests {
                     session.warn(format!(
                         "load `{}` has sent {} messages and counted {}, so its rate is too high and a loss could be hidden; \
-                         give a flood a receiver of its own",
+                         give each flood a separate receiver",
                         name_text(&load.id),
                         figures.requests,
                         figures.replies
@@ -96,7 +96,7 @@ impl ScenarioRunner {
                 to.push(self.look_up(from, address).await?);
             }
             if let (LoadModel::Flood, Some(receiver)) = (&load.model, to.first()) {
-                self.collect_tally(*receiver).await;
+                self.collect_tally(load, *receiver).await;
             }
             let label =
                 to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
@@ -118,15 +118,22 @@ impl ScenarioRunner {
 
     /// Waits for the receiver's current count, from which a flood begins. A node in another OS process reports it with a
     /// delay, so the flood would count earlier messages as its own.
-    async fn collect_tally(&self, receiver: Pid) {
+    async fn collect_tally(&self, load: &Load, receiver: Pid) {
         if matches!(self.session.world, World::Sim | World::Inproc) {
             return;
         }
 
         let has_receiver = |node: &NodeHandle| node.control_pid.incarnation() == receiver.incarnation();
-        if let Some(node) = self.unpaused_nodes().find(has_receiver) {
-            // A node reports before it replies. If it is silent, the flood begins with the last report.
-            let _silent = timeout(TALLY_WITHIN, node.ask::<bool>(NodeCommand::IsIdle)).await;
+        let Some(node) = self.unpaused_nodes().find(has_receiver) else { return };
+
+        // A node reports before it replies.
+        if timeout(TALLY_WITHIN, node.ask::<bool>(NodeCommand::IsIdle)).await.is_err() {
+            self.session.warn(format!(
+                "load `{}` may count earlier messages too, because `{}` has not reported its receiver's count within {} s",
+                name_text(&load.id),
+                node.name,
+                TALLY_WITHIN.as_secs()
+            ));
         }
     }
 

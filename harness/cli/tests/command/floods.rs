@@ -55,3 +55,25 @@ fn a_flood_without_a_rate_names_the_cause() {
     let narrow = format!("{large}\nnetwork = {{ default = {{ bandwidth = '700kbit' }} }}");
     runs("sim", &narrow, step, 2, "use a smaller `payload`");
 }
+
+#[test]
+fn a_flood_to_a_process_that_counts_nothing_is_invalid_in_each_world() {
+    let folder = Folder::new();
+    let text = r#"about = "x"
+worlds = ["sim", "process"]
+node = [{ name = "n", count = 2, expect_nodes = 2 }]
+process = [{ on = "n2", behaviour = "unique", args = { name = "one" } }]
+load = [{ id = "flood", from = "n1", to = { global = "one" }, model = "flood", messages = 1 }]
+step = [{ await = "nodes.all(n, 'one' in n.names)" }, { load = ["flood"] }]
+"#;
+    folder.write("it.toml", text);
+
+    for world in ["sim", "process"] {
+        let ended = folder.regatta(["run", "it.toml", "--time-factor", "5", "--world", world]);
+        assert!(
+            ended.code == Some(2) && ended.text.contains("the receiver counts nothing"),
+            "{}",
+            ended.text
+        );
+    }
+}

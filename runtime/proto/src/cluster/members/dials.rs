@@ -33,6 +33,9 @@ impl Members {
             }
             let moved_to = self.vacated_for(&name);
             let entry = self.entries.get_mut(&name).expect("every due name has an entry");
+            // A voter in a minority keeps other voters for longer than its peers may.
+            entry.may_be_unknown |= entry.status == MemberStatus::Down
+                && now.saturating_duration_since(entry.last_connected()) >= self.forget_after;
             let mut candidates = [moved_to, entry.candidates()].concat();
             candidates.retain(|addr| self.families.has(addr));
             // If no other is left, the dial fails with the cause.

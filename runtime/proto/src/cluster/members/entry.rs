@@ -40,6 +40,8 @@ pub(super) struct Entry {
     pub(super) may_return: bool,
     /// If it may return: for how long it has been reachable through other members without a break.
     pub(super) reachable_for: Duration,
+    /// Whether a peer may not know it, because the peer connected while it was lost, or has forgotten it.
+    pub(super) may_be_unknown: bool,
     pub(super) status: MemberStatus,
     pub(super) since: Instant,
     /// When it was last noted as reachable through other members.
@@ -84,6 +86,7 @@ impl Entry {
             left_at: None,
             may_return: false,
             reachable_for: Duration::ZERO,
+            may_be_unknown: false,
             status,
             since: now,
             reached_at: None,

@@ -1,5 +1,6 @@
 //! Membership gossip: what nodes report about themselves and about each other.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::dials::connects_by_default;
@@ -176,7 +177,7 @@ impl Members {
     }
 
     /// What a peer receives when its connection comes up: this node and the members it knows.
-    pub(crate) fn introduction(&self, to: &NodeName, now: Instant) -> Vec<control::Members> {
+    pub(crate) fn introduction(&mut self, to: &NodeName, now: Instant) -> Vec<control::Members> {
         let me = control::Member {
             node: self.me.name.to_string(),
             incarnation: self.me.incarnation.raw(),
@@ -189,11 +190,41 @@ impl Members {
             disconnected_s: 0,
             term: 0,
         };
-        let known = self.entries.values().filter(|entry| {
-            let is_lost = matches!(entry.status, MemberStatus::Down | MemberStatus::Left);
-            !is_lost && self.passes_on(&entry.id.name) && entry.id.name != *to
-        });
+
+        let is_lost = |entry: &Entry| matches!(entry.status, MemberStatus::Down | MemberStatus::Left);
+        for entry in self.entries.values_mut().filter(|entry| is_lost(entry)) {
+            entry.may_be_unknown = true;
+        }
+
+        let others = self.entries.values().filter(|entry| entry.id.name != *to);
+        let known = others.filter(|entry| !is_lost(entry) && self.passes_on(&entry.id.name));
         in_messages(std::iter::once(me).chain(known.map(|entry| to_wire(entry, now))).collect())
+    }
+
+    /// Announces the members that a peer may not know, if they are `reachable` through others. The peer ignores their
+    /// lists of connections until then.
+    pub(crate) fn announce_returned(
+        &mut self,
+        now: Instant,
+        reachable: impl FnOnce() -> BTreeSet<Incarnation>,
+    ) {
+        // One that counts as left is discovered anew first, or the announcement would repeat that it has left.
+        let is_candidate = |entry: &Entry| entry.may_be_unknown && entry.status != MemberStatus::Left;
+        if !self.entries.values().any(is_candidate) {
+            return;
+        }
+
+        let reachable = reachable();
+        let mut returned = Vec::new();
+        for (name, entry) in &mut self.entries {
+            if is_candidate(entry) && reachable.contains(&entry.id.incarnation) {
+                entry.may_be_unknown = false;
+                returned.push(name.clone());
+            }
+        }
+        for name in &returned {
+            self.announce(name, name, now);
+        }
     }
 
     /// Updates that are due: each member, with the peer that reported it and need not be sent it.

@@ -115,7 +115,7 @@ impl Members {
         self.refund(&id.name, now);
         let entry = self.entries.entry(id.name.clone());
         let entry = entry.or_insert_with(|| Entry::new(id.clone(), MemberStatus::Up, now));
-        let down_since = (entry.status == MemberStatus::Down).then_some(entry.since);
+        let may_be_unknown = std::mem::take(&mut entry.may_be_unknown);
         if entry.id != *id {
             entry.term = entry.term.saturating_add(u64::from(id.incarnation < entry.id.incarnation));
             let reported = entry.newer_start.take().filter(|(incarnation, _)| *incarnation == id.incarnation);
@@ -140,11 +140,8 @@ impl Members {
         self.moved(&id.name, addr, now);
         self.set_due(&id.name, None);
 
-        // Peers that came while it was down were not told of it, and it may not dial them, or not reach them.
-        let came_after = |lost: Instant| {
-            self.entries.values().any(|it| it.connection.is_some() && it.id != *id && it.since >= lost)
-        };
-        if down_since.is_some_and(came_after) {
+        // It may not dial the peers that do not know it, or not reach them.
+        if may_be_unknown {
             self.announce(&id.name, &id.name, now);
         }
     }

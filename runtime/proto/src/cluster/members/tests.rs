@@ -1,5 +1,7 @@
 //! Which members are known, announced and dialled.
 
+mod returns;
+
 use super::dials::WANTED_FOR;
 use super::entry::ADDRS_MAX;
 use super::gossip::ANNOUNCE_DELAY;
@@ -89,24 +91,6 @@ fn a_discovered_member_is_dialled_and_announced_once_it_is_verified() {
     members.handle_gossip(&node("c", 1), &says(vec![member("c", 1, 3)]), now);
     assert_eq!(members.take_updates(now + ANNOUNCE_DELAY), [(node("c", 1).name, member("c", 1, 3))]);
     assert_eq!(members.voters(now, DAY), 3);
-}
-
-#[test]
-fn a_member_that_was_down_is_announced_if_a_peer_has_come_meanwhile() {
-    let start = start();
-    let at = |second| start + Duration::from_secs(second);
-    for (peer_came, is_announced) in [(at(0), false), (at(2), true)] {
-        let mut members = members();
-        members.connection_up(&node("a", 1), 1, addr(1), at(0));
-        members.handle_gossip(&node("a", 1), &says(vec![member("a", 1, 1)]), at(0));
-        members.connection_down(&node("a", 1), 1, Loss::Down, false, at(1));
-        members.connection_up(&node("c", 1), 2, addr(3), peer_came);
-        members.take_updates(at(3));
-
-        members.connection_up(&node("a", 1), 3, addr(1), at(4));
-        let told = members.take_updates(at(5)).into_iter().any(|(_, member)| member.node == "a");
-        assert_eq!(told, is_announced);
-    }
 }
 
 #[test]

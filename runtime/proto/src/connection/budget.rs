@@ -80,9 +80,11 @@ impl SendBudget {
         self.is_open() || self.lend(flow, len)
     }
 
-    /// Whether [`admit`](Self::admit) would succeed after other senders have queued `ahead` more bytes from the reserve. If
-    /// not, the engine reports [`Event::Writable`](crate::host::Event::Writable) when that may have changed. Start to wait
-    /// for that event before you ask, or you may miss it.
+    /// Whether a sender that was refused should try [`admit`](Self::admit) again, which would succeed even after other
+    /// senders have queued `ahead` more bytes. The answer leaves some of the reserve to senders that do not wait.
+    ///
+    /// After `false`, the engine reports [`Event::Writable`](crate::host::Event::Writable) when that may have changed. Start
+    /// to wait for that event before you ask, or you may miss it.
     #[must_use]
     pub fn would_admit(&self, flow: Flow, len: usize, ahead: usize) -> bool {
         self.is_open() || self.reserve().has_room(flow, len, ahead)

@@ -1,16 +1,18 @@
 //! Room for senders with little queued, while the queue of a connection is full.
 //!
-//! A flow may hold at most half of what is free. So however many senders flood, each leaves as much as it takes, and a
-//! message that is smaller than their holdings always fits. Switches share their buffers in the same way (Choudhury and
-//! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+//! A flow may hold at most half of what is free, so each flooding sender leaves as much as it takes. Switches share their
+//! buffers in the same way (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 //!
-//! With the default limits, the reserve has room for a message of 4 KiB even while 500 other senders flood the
-//! connection. If it cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get
-//! less bandwidth than senders of small messages.
+//! Enough senders would still use it up, one message each. So its last part, the *headroom*, is only for senders that hold
+//! little and have not been refused. A flooding sender is refused at once, and then waits for room outside the headroom.
+//!
+//! If the reserve cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get less
+//! bandwidth than senders of small messages.
 
 use rustc_hash::FxHashMap;
 
 use super::flow::Flow;
+use crate::limits::SMALL_QUEUE_BYTES;
 
 /// The reserve of one connection.
 #[derive(Debug)]
@@ -50,17 +52,24 @@ impl Reserve {
         self.lent
     }
 
-    /// Whether `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
+    /// Whether a waiting `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
     pub(super) fn has_room(&self, flow: Flow, len: usize, ahead: usize) -> bool {
-        let held = self.held.get(&flow).map_or(0, |holding| holding.bytes);
-        let free = (self.total - self.lent).saturating_sub(ahead);
-
-        held <= self.part() && held.saturating_add(cost(len)) <= free / 2
+        let free = self.free().saturating_sub(ahead);
+        self.fits(self.held_by(flow), len, free, self.headroom())
     }
 
     /// Takes room for a body of `len` bytes, if there is any for `flow`.
     pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
-        if !self.has_room(flow, len, 0) {
+        let held = self.held_by(flow);
+        let withheld = if held.saturating_add(len) > SMALL_QUEUE_BYTES {
+            self.headroom()
+        } else if held > 0 {
+            // Hundreds of flooding senders may be running when the queue fills. Each looks small at first.
+            self.headroom() / 2
+        } else {
+            0
+        };
+        if !self.fits(held, len, self.free(), withheld) {
             self.held.entry(flow).and_modify(|holding| holding.wants_more = true);
             return false;
         }
@@ -93,6 +102,24 @@ impl Reserve {
         }
     }
 
+    /// Whether a flow that holds `held` bytes may add a body, if `withheld` of the `free` bytes are not for it.
+    fn fits(&self, held: usize, len: usize, free: usize, withheld: usize) -> bool {
+        let limit = (free / 2).min(free.saturating_sub(withheld));
+        held <= self.part() && held.saturating_add(cost(len)) <= limit
+    }
+
+    fn held_by(&self, flow: Flow) -> usize {
+        self.held.get(&flow).map_or(0, |holding| holding.bytes)
+    }
+
+    fn free(&self) -> usize {
+        self.total - self.lent
+    }
+
+    fn headroom(&self) -> usize {
+        self.total / HEADROOM_DIVISOR
+    }
+
     /// A flow that holds more than this has a backlog, and gets no more.
     fn part(&self) -> usize {
         (self.total / PARTS).max(PART_BYTES_MIN)
@@ -104,6 +131,8 @@ fn cost(len: usize) -> usize {
     len.saturating_add(HEADER_BYTES)
 }
 
+/// By default 512 KiB, which 100 senders of 4 KiB can use at once. It limits floods only when they hold three quarters of the total.
+const HEADROOM_DIVISOR: usize = 8;
 const PARTS: usize = 64;
 /// Enough for several turns, so that a flow does not run empty before its sender is woken.
 const PART_BYTES_MIN: usize = 16 * 1024;
@@ -127,11 +156,33 @@ mod tests {
     fn floods_stay_within_the_total_and_leave_room_for_a_small_message() {
         for senders in [1, 8, 64, 500] {
             for len in [0, 64, 1_024, 16 << 10, 64 << 10, 1 << 20] {
-                let reserve = flooded(senders, len);
+                let mut reserve = flooded(senders, len);
                 assert!(reserve.lent() < TOTAL);
-                assert!(reserve.has_room(Flow::Ordered(0), 4_096, 0), "{senders} senders of {len} bytes");
+                assert!(reserve.lend(Flow::Ordered(0), 4_096), "{senders} senders of {len} bytes");
             }
         }
+    }
+
+    #[test]
+    fn any_number_of_waiting_senders_leave_room_for_small_messages() {
+        for len in [0, 64, 1_024, 4_096, 16 << 10] {
+            let mut reserve = Reserve::new(TOTAL);
+            for flow in (100..20_000).map(Flow::Ordered) {
+                if reserve.has_room(flow, len, 0) {
+                    while reserve.lend(flow, len) {}
+                }
+            }
+            assert!((0..100).all(|small| reserve.lend(Flow::Ordered(small), 4_096)), "beside {len} bytes");
+        }
+    }
+
+    #[test]
+    fn senders_that_begin_to_flood_at_once_leave_room_for_a_first_message() {
+        let mut reserve = Reserve::new(TOTAL);
+        for flow in (1..2_000).map(Flow::Ordered) {
+            while reserve.lend(flow, 64) {}
+        }
+        assert!(reserve.lend(Flow::Ordered(0), 4_096));
     }
 
     #[test]

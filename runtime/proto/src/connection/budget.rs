@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::flow::Flow;
+pub use super::reserve::Refusal;
 use super::reserve::{Loan, Reserve};
 use crate::wire::features::Features;
 
@@ -73,21 +74,37 @@ impl SendBudget {
     }
 
     /// Whether `flow` may queue a body of `len` bytes now, if necessary from the reserve. After `true`, queue the message at
-    /// once. After `false`, ask [`would_admit`](Self::would_admit) at each [`Event::Writable`](crate::host::Event::Writable).
+    /// once. After `false`, ask [`resume`](Self::resume) at each [`Event::Writable`](crate::host::Event::Writable).
     #[must_use]
     #[inline]
     pub fn admit(&self, flow: Flow, len: usize) -> bool {
         self.is_open() || self.lend(flow, len)
     }
 
-    /// Whether a sender that was refused should try [`admit`](Self::admit) again, which would succeed even after other
-    /// senders have queued `ahead` more bytes. The answer leaves some of the reserve to senders that do not wait.
-    ///
-    /// After `false`, the engine reports [`Event::Writable`](crate::host::Event::Writable) when that may have changed. Start
-    /// to wait for that event before you ask, or you may miss it.
+    /// Whether [`admit`](Self::admit) would succeed after other senders have queued `ahead` more bytes from the reserve. If
+    /// not, the engine reports [`Event::Writable`](crate::host::Event::Writable) when that may have changed. Start to wait
+    /// for that event before you ask, or you may miss it.
     #[must_use]
     pub fn would_admit(&self, flow: Flow, len: usize, ahead: usize) -> bool {
         self.is_open() || self.reserve().has_room(flow, len, ahead)
+    }
+
+    /// Describes a message that [`admit`](Self::admit) has just refused, for the time that it waits.
+    #[must_use]
+    pub fn refusal(&self, flow: Flow, len: usize) -> Refusal {
+        self.reserve().refusal(flow, len)
+    }
+
+    /// Like [`would_admit`](Self::would_admit), but leaves room for small senders, however many others wait.
+    #[must_use]
+    pub fn would_resume(&self, refusal: Refusal, ahead: usize) -> bool {
+        self.is_open() || self.reserve().has_room_after(refusal, ahead)
+    }
+
+    /// Ends a wait if [`would_resume`](Self::would_resume) holds. After `true`, ask [`admit`](Self::admit) at once.
+    #[must_use]
+    pub fn resume(&self, refusal: Refusal) -> bool {
+        self.is_open() || self.reserve().resume(refusal)
     }
 
     /// Counts queued bytes.

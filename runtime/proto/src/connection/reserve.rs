@@ -3,8 +3,8 @@
 //! A flow may hold at most half of what is free, so each flooding sender leaves as much as it takes. Switches share their
 //! buffers in the same way (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 //!
-//! Enough senders would still use it up, one message each. So its last part, the *headroom*, is only for senders that hold
-//! little and have not been refused. A flooding sender is refused at once, and then waits for room outside the headroom.
+//! Enough senders would still use it up, one message each. So its last part, the *headroom*, is only for senders without a
+//! backlog. The more a sender looks like a flooding one, the less of the headroom it may use: see [`Claim`].
 //!
 //! If the reserve cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get less
 //! bandwidth than senders of small messages.
@@ -22,6 +22,29 @@ pub(super) struct Reserve {
     held: FxHashMap<Flow, Holding>,
     /// Flows with a loan that the engine does not know of yet.
     borrowers: Vec<Flow>,
+    /// The sender with a backlog that has last ended its wait, and is about to borrow. If another thread replaces it first,
+    /// its message merely counts as that of a small sender.
+    resumed: Option<Flow>,
+}
+
+/// A message that was refused, and whether its sender had a backlog then. The backlog may be sent before the wait ends.
+#[derive(Debug, Clone, Copy)]
+pub struct Refusal {
+    flow: Flow,
+    len: usize,
+    claim: Claim,
+}
+
+/// How much of the headroom a message may use, from all to none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Claim {
+    /// It is small, and its sender holds nothing.
+    First,
+    /// The same, but it waits. At the start of a flood, so do the first messages of many flooding senders.
+    FirstWaiting,
+    /// Its sender holds little. So do hundreds of flooding senders when the queue has just filled.
+    Further,
+    Backlog,
 }
 
 /// What a flow has queued from the reserve since the engine last looked.
@@ -38,13 +61,47 @@ struct Holding {
     bytes: usize,
     /// The part of them that the engine does not know of yet.
     loan: usize,
-    /// Whether the last request of the flow was refused.
+    /// Whether the last request of the flow was refused, or has waited behind its backlog.
     wants_more: bool,
+}
+
+impl Refusal {
+    /// The flow of the message.
+    #[must_use]
+    pub fn flow(&self) -> Flow {
+        self.flow
+    }
+
+    /// The length of its body.
+    #[must_use]
+    pub fn body_len(&self) -> usize {
+        self.len
+    }
+}
+
+impl Claim {
+    fn of(held: usize, len: usize) -> Self {
+        match held {
+            _ if held.saturating_add(len) > SMALL_QUEUE_BYTES => Self::Backlog,
+            0 => Self::First,
+            _ => Self::Further,
+        }
+    }
+
+    /// The part of `headroom` that is kept for better claims. First messages get most of it, as there may be thousands.
+    fn withheld(self, headroom: usize) -> usize {
+        match self {
+            Self::First => 0,
+            Self::FirstWaiting => headroom / 4,
+            Self::Further => headroom / 4 * 3,
+            Self::Backlog => headroom,
+        }
+    }
 }
 
 impl Reserve {
     pub(super) fn new(total: usize) -> Self {
-        Self { total, lent: 0, held: FxHashMap::default(), borrowers: Vec::new() }
+        Self { total, lent: 0, held: FxHashMap::default(), borrowers: Vec::new(), resumed: None }
     }
 
     /// The bytes that all flows hold.
@@ -52,24 +109,38 @@ impl Reserve {
         self.lent
     }
 
-    /// Whether a waiting `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
+    /// Whether `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
     pub(super) fn has_room(&self, flow: Flow, len: usize, ahead: usize) -> bool {
-        let free = self.free().saturating_sub(ahead);
-        self.fits(self.held_by(flow), len, free, self.headroom())
+        let held = self.held_by(flow);
+        self.fits(held, len, ahead, Claim::of(held, len))
+    }
+
+    pub(super) fn refusal(&self, flow: Flow, len: usize) -> Refusal {
+        let claim = match Claim::of(self.held_by(flow), len) {
+            Claim::First => Claim::FirstWaiting,
+            _ => Claim::Backlog,
+        };
+        Refusal { flow, len, claim }
+    }
+
+    /// Whether a waiting message can have room, after other flows have taken `ahead` bytes.
+    pub(super) fn has_room_after(&self, refusal: Refusal, ahead: usize) -> bool {
+        let Refusal { flow, len, claim } = refusal;
+        self.fits(self.held_by(flow), len, ahead, claim) && self.has_room(flow, len, ahead)
+    }
+
+    /// Ends the wait of a message, if it can have room.
+    pub(super) fn resume(&mut self, refusal: Refusal) -> bool {
+        let has_room = self.has_room_after(refusal, 0);
+        if has_room && refusal.claim == Claim::Backlog {
+            self.resumed = Some(refusal.flow);
+        }
+        has_room
     }
 
     /// Takes room for a body of `len` bytes, if there is any for `flow`.
     pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
-        let held = self.held_by(flow);
-        let withheld = if held.saturating_add(len) > SMALL_QUEUE_BYTES {
-            self.headroom()
-        } else if held > 0 {
-            // Hundreds of flooding senders may be running when the queue fills. Each looks small at first.
-            self.headroom() / 2
-        } else {
-            0
-        };
-        if !self.fits(held, len, self.free(), withheld) {
+        if !self.has_room(flow, len, 0) {
             self.held.entry(flow).and_modify(|holding| holding.wants_more = true);
             return false;
         }
@@ -80,7 +151,8 @@ impl Reserve {
         }
         holding.bytes += cost(len);
         holding.loan += cost(len);
-        holding.wants_more = false;
+        // When a flood ends, the last messages of its senders would otherwise all line up in front of a small sender.
+        holding.wants_more = self.resumed.take_if(|resumed| *resumed == flow).is_some();
         self.lent += cost(len);
         true
     }
@@ -102,22 +174,16 @@ impl Reserve {
         }
     }
 
-    /// Whether a flow that holds `held` bytes may add a body, if `withheld` of the `free` bytes are not for it.
-    fn fits(&self, held: usize, len: usize, free: usize, withheld: usize) -> bool {
+    /// Whether a flow that holds `held` bytes may add a body, after other flows have taken `ahead` bytes.
+    fn fits(&self, held: usize, len: usize, ahead: usize, claim: Claim) -> bool {
+        let free = (self.total - self.lent).saturating_sub(ahead);
+        let withheld = claim.withheld(self.total / HEADROOM_DIVISOR);
         let limit = (free / 2).min(free.saturating_sub(withheld));
         held <= self.part() && held.saturating_add(cost(len)) <= limit
     }
 
     fn held_by(&self, flow: Flow) -> usize {
         self.held.get(&flow).map_or(0, |holding| holding.bytes)
-    }
-
-    fn free(&self) -> usize {
-        self.total - self.lent
-    }
-
-    fn headroom(&self) -> usize {
-        self.total / HEADROOM_DIVISOR
     }
 
     /// A flow that holds more than this has a backlog, and gets no more.
@@ -168,7 +234,7 @@ mod tests {
         for len in [0, 64, 1_024, 4_096, 16 << 10] {
             let mut reserve = Reserve::new(TOTAL);
             for flow in (100..20_000).map(Flow::Ordered) {
-                if reserve.has_room(flow, len, 0) {
+                if reserve.resume(Refusal { flow, len, claim: Claim::Backlog }) {
                     while reserve.lend(flow, len) {}
                 }
             }
@@ -183,6 +249,37 @@ mod tests {
             while reserve.lend(flow, 64) {}
         }
         assert!(reserve.lend(Flow::Ordered(0), 4_096));
+    }
+
+    #[test]
+    fn a_first_message_that_waits_goes_before_senders_with_a_backlog() {
+        let mut reserve = flooded(8_000, 1_000);
+        let flooding = reserve.refusal(Flow::Ordered(1), 1_000);
+        let first = reserve.refusal(Flow::Ordered(0), 1_000);
+        assert!(!reserve.resume(first));
+
+        let mut loans = reserve.take_loans().into_iter();
+        while !reserve.resume(first) {
+            let loan = loans.next().expect("an empty reserve has room");
+            reserve.repay(loan.flow, loan.bytes);
+        }
+        assert!(!reserve.resume(flooding), "although it holds nothing by now");
+        assert!(reserve.lend(Flow::Ordered(0), 1_000));
+    }
+
+    #[test]
+    fn a_message_that_has_waited_behind_a_backlog_counts_as_part_of_it() {
+        let mut reserve = flooded(1, 1_000);
+        let refusals = [1, 2].map(|sender| reserve.refusal(Flow::Ordered(sender), 1_000));
+        for Loan { flow, bytes, .. } in reserve.take_loans() {
+            reserve.repay(flow, bytes);
+        }
+
+        for refusal in refusals {
+            assert!(reserve.resume(refusal) && reserve.lend(refusal.flow, refusal.len));
+        }
+        let wanting: Vec<_> = reserve.take_loans().iter().map(|loan| loan.wants_more).collect();
+        assert_eq!(wanting, [true, false]);
     }
 
     #[test]

@@ -86,7 +86,7 @@ impl Outbox {
     pub(crate) fn close(&self) -> Option<Outgoing> {
         let left = self.outgoing.lock().take();
         if !planted!(WaitingForgotten) {
-            self.waiters.wake(|_, _| true);
+            self.waiters.wake(|_| true);
         }
         left
     }
@@ -107,7 +107,8 @@ impl Outbox {
 
     /// Waits until `flow` would be admitted, or the connection has ended.
     pub(crate) async fn ready(&self, flow: Flow, len: usize) {
-        self.waiters.wait(flow, len, || self.budget.would_admit(flow, len, 0) || self.is_closed()).await;
+        let refusal = self.budget.refusal(flow, len);
+        self.waiters.wait(refusal, || self.budget.resume(refusal) || self.is_closed()).await;
     }
 
     /// There is more room: wakes the senders that it suffices for.
@@ -115,15 +116,17 @@ impl Outbox {
         // No reserve has room for this, so it asks whether the queue is open for all.
         if self.budget.would_admit(Flow::Acks, usize::MAX, 0) {
             let mut is_first = true;
-            return self.waiters.wake(|_, _| std::mem::take(&mut is_first) || !planted!(OneSenderWoken));
+            return self.waiters.wake(|_| std::mem::take(&mut is_first) || !planted!(OneSenderWoken));
         }
 
         let mut ahead = 0;
         // Thousands of tasks may wait as the one sender outside of processes, of which the reserve admits only a few.
         let mut woken: FxHashMap<Flow, usize> = FxHashMap::default();
-        self.waiters.wake(|flow, len| {
+        self.waiters.wake(|refusal| {
+            let flow = refusal.flow();
+            let len = refusal.body_len();
             let is_admitted = woken.get(&flow).is_none_or(|bytes| *bytes < WOKEN_BYTES_MAX)
-                && self.budget.would_admit(flow, len, ahead);
+                && self.budget.would_resume(refusal, ahead);
             if is_admitted {
                 ahead = len.saturating_add(ahead);
                 let bytes = woken.entry(flow).or_default();

@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use parking_lot::Mutex;
-use regatta_proto::connection::flow::Flow;
+use regatta_proto::connection::budget::Refusal;
 
 /// The waiting senders of one connection.
 #[derive(Debug, Default)]
@@ -21,8 +21,7 @@ struct Line {
 
 #[derive(Debug)]
 struct Waiter {
-    flow: Flow,
-    len: usize,
+    refusal: Refusal,
     waker: Waker,
 }
 
@@ -33,12 +32,12 @@ struct Ticket<'a> {
 }
 
 impl Waiters {
-    /// Waits with a body of `len` bytes until `is_ready` holds.
-    pub(super) async fn wait(&self, flow: Flow, len: usize, is_ready: impl Fn() -> bool) {
+    /// Waits with a refused message until `is_ready` holds.
+    pub(super) async fn wait(&self, refusal: Refusal, is_ready: impl Fn() -> bool) {
         let ticket = self.draw_ticket();
         poll_fn(|poller| {
             // Before the look, so that no wake-up is missed.
-            let waiter = Waiter { flow, len, waker: poller.waker().clone() };
+            let waiter = Waiter { refusal, waker: poller.waker().clone() };
             let before = self.0.lock().by_ticket.insert(ticket.number, waiter);
             drop(before);
 
@@ -48,10 +47,9 @@ impl Waiters {
     }
 
     /// Wakes the senders that `has_room` accepts. It is asked in their order.
-    pub(super) fn wake(&self, mut has_room: impl FnMut(Flow, usize) -> bool) {
+    pub(super) fn wake(&self, mut has_room: impl FnMut(Refusal) -> bool) {
         let mut line = self.0.lock();
-        let woken: Vec<_> =
-            line.by_ticket.extract_if(.., |_, waiter| has_room(waiter.flow, waiter.len)).collect();
+        let woken: Vec<_> = line.by_ticket.extract_if(.., |_, waiter| has_room(waiter.refusal)).collect();
         drop(line);
 
         // Wakers are foreign code, so they run without the lock.

@@ -26,7 +26,7 @@ use crate::limits::{CUTS_MAX, RELAYED_CONNECTIONS_MAX};
 use crate::wire::control;
 
 /// The cluster as this node sees it. After a change has spread, it is equal on all nodes that can reach each
-/// other.
+/// other, if each member is known to all of them. During a partition, a new node may not learn of a distant member.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterView {
     /// This node and all nodes that it can reach, directly or through others, by name.
@@ -257,6 +257,14 @@ impl Topology {
         let start =
             if self.hidden { self.peers.keys().copied().collect() } else { vec![self.me.incarnation] };
         self.reached(start, BTreeSet::new(), &|_, _| false)
+    }
+
+    /// The reachable nodes whose rows others have passed on. The row that a lost peer has left behind proves nothing: it
+    /// matches the rows of other lost peers, which are as old.
+    pub(crate) fn relayed_members(&self) -> BTreeSet<Incarnation> {
+        let mut members = self.component();
+        members.retain(|node| self.rows.get(node).is_some_and(|row| row.relayed > 0));
+        members
     }
 
     /// The nodes reachable from `start`, in addition to those already in `seen`.

@@ -126,7 +126,7 @@ impl Engine {
         // Rows that pile up would end the connection to a slow peer.
         if connection.views_differ >= VIEWS_DIFFER_MAX && connection.sender.control_waiting_bytes() == 0 {
             connection.views_differ = 0;
-            self.members.announce_returned(now, || self.topology.component());
+            self.members.announce_returned(now, || self.topology.relayed_members());
             let rows = self.topology.rows_for(&peer).into_iter();
             for connections in rows.filter(|row| self.members.passes_on_connections(row)) {
                 connection.send_control(ControlBody::Connections(connections))?;

@@ -2,12 +2,12 @@
 //!
 //! The checks run after the last step, on the nodes that are running and not paused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::cluster::{EventsError, NodeChange, NodeEvents};
+use regatta::cluster::{EventsError, MemberInfo, NodeChange, NodeEvents};
 use regatta::{ClusterNode, NodeId};
 use tokio::time::sleep;
 
@@ -28,27 +28,44 @@ type Problems = BTreeMap<(&'static str, String), String>;
 /// The checks of one node.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
-    /// The nodes that have left, and how often this node had dialled each by then. An incarnation alone would not do,
-    /// because a hostile node can report it under another name.
-    departed: Mutex<BTreeMap<NodeId, u64>>,
+    /// The nodes that have left. An incarnation alone would not do, because a hostile node can report it under another name.
+    departed: Mutex<BTreeMap<NodeId, Departure>>,
+}
+
+/// A member at the moment when it was reported as left.
+#[derive(Debug)]
+struct Departure {
+    member: MemberInfo,
+    /// Whether it has said so itself. Any other member may only have been forgotten, and may be discovered anew.
+    is_final: bool,
 }
 
 impl Checks {
     /// Notes which nodes leave, until this node ends.
     pub(super) async fn watch(self: Arc<Self>, mut events: NodeEvents, setup: Setup) {
+        let mut connected = BTreeSet::new();
         loop {
-            match events.next().await {
-                Ok(event) if event.change == NodeChange::Left => {
-                    let members = setup.cluster_node().map(|node| node.members()).unwrap_or_default();
-                    let member = members.iter().find(|member| member.id == event.node);
-                    self.departed.lock().extend(member.map(|member| (member.id.clone(), member.dials)));
-                }
-                // A node that was forgotten on request may return.
-                Ok(event) if event.change == NodeChange::Up => {
-                    self.departed.lock().remove(&event.node);
-                }
-                Ok(_) | Err(EventsError::Missed(_)) => {}
+            let event = match events.next().await {
+                Ok(event) => event,
+                Err(EventsError::Missed(_)) => continue,
                 Err(EventsError::Ended) => return,
+            };
+            match event.change {
+                NodeChange::Left => {
+                    let is_final = connected.remove(&event.node);
+                    let members = setup.cluster_node().map(|node| node.members()).unwrap_or_default();
+                    if let Some(member) = members.into_iter().find(|member| member.id == event.node) {
+                        self.departed.lock().insert(event.node, Departure { member, is_final });
+                    }
+                }
+                NodeChange::Up => {
+                    self.departed.lock().remove(&event.node);
+                    connected.insert(event.node);
+                }
+                NodeChange::Unreachable { .. } | NodeChange::Down { .. } => {
+                    connected.remove(&event.node);
+                }
+                _ => {}
             }
         }
     }
@@ -76,7 +93,10 @@ impl Checks {
     fn dials(&self, node: &ClusterNode) -> Problems {
         let departed = self.departed.lock();
         let dialled = node.members().into_iter().filter_map(|member| {
-            let dials = member.dials.saturating_sub(*departed.get(&member.id)?);
+            // A discovery changes `since`, also if the member has left again by now.
+            let departure =
+                departed.get(&member.id).filter(|it| it.is_final || it.member.since == member.since)?;
+            let dials = member.dials.saturating_sub(departure.member.dials);
             let message = format!("dials to `{}` since it has left: {dials}", member.id.name);
             (dials > 0).then(|| ((DIALS, member.id.to_string()), message))
         });

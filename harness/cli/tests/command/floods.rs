@@ -44,6 +44,15 @@ fn floods_that_share_a_receiver_get_a_warning() {
 }
 
 #[test]
+fn a_flood_that_outlasts_its_run_is_reported_as_a_timeout() {
+    let keys = r#"timeout = "5s"
+network = { default = { bandwidth = "10Mbit" } }
+load = [{ id = "flood", from = "n1", to = "sink", model = "flood", senders = 200, payload = "100KiB", messages = 200 }]
+expect = [{ id = "whole", finally = "loads.flood.errors == 0" }]"#;
+    runs("sim", keys, r#"{ load = ["flood"] }"#, 1, "the run was given up after");
+}
+
+#[test]
 fn a_flood_without_a_rate_names_the_cause() {
     let step = r#"{ load = ["flood"] }"#;
     let flood = |keys: &str| {

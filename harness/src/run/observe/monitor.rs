@@ -392,10 +392,10 @@ impl Monitor {
         }
     }
 
-    /// The final verdicts, and which snapshots were taken.
+    /// The verdicts so far, and which snapshots were taken. A task on another thread may still observe afterwards.
     pub(crate) fn finish(&self) -> (Vec<Verdict>, Vec<bool>) {
-        let mut state = self.state.lock();
-        (std::mem::take(&mut state.verdicts), state.taken.clone())
+        let state = self.state.lock();
+        (state.verdicts.clone(), state.taken.clone())
     }
 
     /// Finds the labels that callers cannot see, because their servers are in other OS processes.

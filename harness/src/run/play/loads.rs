@@ -18,7 +18,7 @@ use regatta_text::name_text;
 use tokio::sync::MutexGuard;
 use tokio::time::timeout;
 
-use super::runner::ScenarioRunner;
+use super::runner::{ScenarioRunner, Stage};
 use super::totals;
 use super::turns::take_turn;
 use super::usage::Meter;
@@ -48,6 +48,10 @@ impl ScenarioRunner {
         session.loads_running.fetch_add(1, Relaxed);
         session.record(EventKind::LoadStarted { load: index });
         let measured = self.measure(index, load).await;
+        // It has outlasted the `timeout` of the run, and was cut short when the nodes were stopped.
+        if *self.stage.lock() != Stage::Steps {
+            return;
+        }
         session.record(EventKind::LoadEnded { load: index });
         session.loads_running.fetch_sub(1, Relaxed);
         match measured {

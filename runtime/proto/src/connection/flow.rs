@@ -1,5 +1,10 @@
 //! The unit of fairness on a connection.
 
+use crate::limits::SMALL_QUEUE_BYTES;
+
+/// What a small flow may have queued. Besides its bodies, that is the header of a frame with the longest name, and a few more.
+pub(super) const SMALL_FLOW_BYTES_MAX: usize = SMALL_QUEUE_BYTES + 512;
+
 /// The signals of one sender that wait in one queue. A flow waits for its own backlog, and for no other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]

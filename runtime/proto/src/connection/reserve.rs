@@ -4,14 +4,14 @@
 //! buffers in the same way (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 //!
 //! Enough senders would still use it up, one message each. So its last part, the *headroom*, is only for senders without a
-//! backlog. The more a sender looks like a flooding one, the less of the headroom it may use: see [`Claim`].
+//! backlog. When a flood begins, its senders look like those, so each kind of [`Claim`] leaves some of it to the others.
 //!
 //! If the reserve cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get less
 //! bandwidth than senders of small messages.
 
 use rustc_hash::FxHashMap;
 
-use super::flow::Flow;
+use super::flow::{Flow, SMALL_FLOW_BYTES_MAX};
 use crate::limits::SMALL_QUEUE_BYTES;
 
 /// The reserve of one connection.
@@ -19,12 +19,14 @@ use crate::limits::SMALL_QUEUE_BYTES;
 pub(super) struct Reserve {
     total: usize,
     lent: usize,
+    /// The sum of [`Holding::further`].
+    further: usize,
     held: FxHashMap<Flow, Holding>,
     /// Flows with a loan that the engine does not know of yet.
     borrowers: Vec<Flow>,
-    /// The sender with a backlog that has last ended its wait, and is about to borrow. If another thread replaces it first,
-    /// its message merely counts as that of a small sender.
-    resumed: Option<Flow>,
+    /// The message that has last ended its wait, and is about to borrow. If another thread replaces it first, it merely
+    /// counts as one that has not waited.
+    resumed: Option<Refusal>,
 }
 
 /// A message that was refused, and whether its sender had a backlog then. The backlog may be sent before the wait ends.
@@ -35,7 +37,7 @@ pub struct Refusal {
     claim: Claim,
 }
 
-/// How much of the headroom a message may use, from all to none.
+/// Why a message may use the headroom, or may not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Claim {
     /// It is small, and its sender holds nothing.
@@ -44,6 +46,7 @@ enum Claim {
     FirstWaiting,
     /// Its sender holds little. So do hundreds of flooding senders when the queue has just filled.
     Further,
+    /// Its sender has much queued, or wants more than the message that it has waited for.
     Backlog,
 }
 
@@ -61,8 +64,12 @@ struct Holding {
     bytes: usize,
     /// The part of them that the engine does not know of yet.
     loan: usize,
+    /// The part of them that the headroom has lent to [further](Claim::Further) messages.
+    further: usize,
     /// Whether the last request of the flow was refused, or has waited behind its backlog.
     wants_more: bool,
+    /// Whether one of its messages has waited for room.
+    has_waited: bool,
 }
 
 impl Refusal {
@@ -79,29 +86,9 @@ impl Refusal {
     }
 }
 
-impl Claim {
-    fn of(held: usize, len: usize) -> Self {
-        match held {
-            _ if held.saturating_add(len) > SMALL_QUEUE_BYTES => Self::Backlog,
-            0 => Self::First,
-            _ => Self::Further,
-        }
-    }
-
-    /// The part of `headroom` that is kept for better claims. First messages get most of it, as there may be thousands.
-    fn withheld(self, headroom: usize) -> usize {
-        match self {
-            Self::First => 0,
-            Self::FirstWaiting => headroom / 4,
-            Self::Further => headroom / 4 * 3,
-            Self::Backlog => headroom,
-        }
-    }
-}
-
 impl Reserve {
     pub(super) fn new(total: usize) -> Self {
-        Self { total, lent: 0, held: FxHashMap::default(), borrowers: Vec::new(), resumed: None }
+        Self { total, lent: 0, further: 0, held: FxHashMap::default(), borrowers: Vec::new(), resumed: None }
     }
 
     /// The bytes that all flows hold.
@@ -111,16 +98,12 @@ impl Reserve {
 
     /// Whether `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
     pub(super) fn has_room(&self, flow: Flow, len: usize, ahead: usize) -> bool {
-        let held = self.held_by(flow);
-        self.fits(held, len, ahead, Claim::of(held, len))
+        self.fits(self.held_by(flow), len, ahead, self.claim(flow, len))
     }
 
     pub(super) fn refusal(&self, flow: Flow, len: usize) -> Refusal {
-        let claim = match Claim::of(self.held_by(flow), len) {
-            Claim::First => Claim::FirstWaiting,
-            _ => Claim::Backlog,
-        };
-        Refusal { flow, len, claim }
+        let is_first = self.claim(flow, len) == Claim::First;
+        Refusal { flow, len, claim: if is_first { Claim::FirstWaiting } else { Claim::Backlog } }
     }
 
     /// Whether a waiting message can have room, after other flows have taken `ahead` bytes.
@@ -132,8 +115,8 @@ impl Reserve {
     /// Ends the wait of a message, if it can have room.
     pub(super) fn resume(&mut self, refusal: Refusal) -> bool {
         let has_room = self.has_room_after(refusal, 0);
-        if has_room && refusal.claim == Claim::Backlog {
-            self.resumed = Some(refusal.flow);
+        if has_room {
+            self.resumed = Some(refusal);
         }
         has_room
     }
@@ -145,14 +128,21 @@ impl Reserve {
             return false;
         }
 
+        let held = self.held_by(flow);
+        let further = if held == 0 || self.fits(held, len, 0, Claim::Backlog) { 0 } else { cost(len) };
+        self.further += further;
+
         let holding = self.held.entry(flow).or_default();
+        holding.further += further;
         if holding.loan == 0 {
             self.borrowers.push(flow);
         }
         holding.bytes += cost(len);
         holding.loan += cost(len);
+        let resumed = self.resumed.take_if(|resumed| resumed.flow == flow);
+        holding.has_waited |= resumed.is_some();
         // When a flood ends, the last messages of its senders would otherwise all line up in front of a small sender.
-        holding.wants_more = self.resumed.take_if(|resumed| *resumed == flow).is_some();
+        holding.wants_more = resumed.is_some_and(|resumed| resumed.claim == Claim::Backlog);
         self.lent += cost(len);
         true
     }
@@ -169,17 +159,47 @@ impl Reserve {
         let holding = self.held.get_mut(&flow).expect("only loans are repaid");
         holding.bytes -= bytes;
         self.lent -= bytes;
+        let further = holding.further.saturating_sub(holding.bytes);
+        holding.further -= further;
+        self.further -= further;
         if holding.bytes == 0 {
             self.held.remove(&flow);
+        }
+    }
+
+    fn claim(&self, flow: Flow, len: usize) -> Claim {
+        match self.held.get(&flow) {
+            _ if self.held_by(flow).saturating_add(cost(len)) > SMALL_FLOW_BYTES_MAX => Claim::Backlog,
+            Some(holding) if holding.has_waited => Claim::Backlog,
+            Some(_) => Claim::Further,
+            None => Claim::First,
         }
     }
 
     /// Whether a flow that holds `held` bytes may add a body, after other flows have taken `ahead` bytes.
     fn fits(&self, held: usize, len: usize, ahead: usize, claim: Claim) -> bool {
         let free = (self.total - self.lent).saturating_sub(ahead);
-        let withheld = claim.withheld(self.total / HEADROOM_DIVISOR);
-        let limit = (free / 2).min(free.saturating_sub(withheld));
-        held <= self.part() && held.saturating_add(cost(len)) <= limit
+        let bytes = held.saturating_add(cost(len));
+        if held > self.part() || bytes > free / 2 {
+            return false;
+        }
+
+        let headroom = self.total / HEADROOM_DIVISOR;
+        if free - bytes >= headroom {
+            return true;
+        }
+
+        // First messages get most of the headroom, because there may be thousands.
+        let quarter = headroom / 4;
+        let room = match claim {
+            Claim::First => free,
+            Claim::FirstWaiting => free.saturating_sub(quarter),
+            Claim::Further => free.min(quarter.saturating_sub(self.further)),
+            Claim::Backlog => return false,
+        };
+        // A crowd of senders always leaves room for those that need less.
+        let for_smaller = (quarter / 2).saturating_mul(bytes) / SMALL_QUEUE_BYTES;
+        bytes.saturating_add(for_smaller) <= room
     }
 
     fn held_by(&self, flow: Flow) -> usize {
@@ -252,6 +272,15 @@ mod tests {
     }
 
     #[test]
+    fn first_messages_of_a_crowd_leave_room_for_two_smaller_ones_of_each_caller() {
+        let mut reserve = Reserve::new(TOTAL);
+        for flow in (100..2_000).map(Flow::Ordered) {
+            while reserve.lend(flow, 2_048) {}
+        }
+        assert!((0..20).all(|message| reserve.lend(Flow::Ordered(message % 10), 64)));
+    }
+
+    #[test]
     fn a_first_message_that_waits_goes_before_senders_with_a_backlog() {
         let mut reserve = flooded(8_000, 1_000);
         let flooding = reserve.refusal(Flow::Ordered(1), 1_000);
@@ -300,10 +329,12 @@ mod tests {
 
     #[test]
     fn nothing_is_left_when_all_loans_are_repaid() {
-        let mut reserve = flooded(8, 1_000);
+        let mut reserve = flooded(2_000, 1_000);
+        assert!(reserve.further > 0);
         for Loan { flow, bytes, .. } in reserve.take_loans() {
             reserve.repay(flow, bytes);
         }
-        assert!(reserve.lent() == 0 && reserve.held.is_empty() && reserve.borrowers.is_empty());
+        assert!(reserve.lent() == 0 && reserve.further == 0);
+        assert!(reserve.held.is_empty() && reserve.borrowers.is_empty());
     }
 }

@@ -9,8 +9,8 @@ use super::outlets::Outlets;
 use super::queue::{Item, Queue};
 use crate::connection::budget::SendBudget;
 use crate::connection::congestion::Room;
-use crate::connection::flow::Flow;
-use crate::limits::{BEHIND_BULK_BYTES_MAX, BULK_BYTES_MIN, LANES, SMALL_QUEUE_BYTES, STREAM_WINDOW_BYTES};
+use crate::connection::flow::{Flow, SMALL_FLOW_BYTES_MAX};
+use crate::limits::{BEHIND_BULK_BYTES_MAX, BULK_BYTES_MIN, LANES, STREAM_WINDOW_BYTES};
 use crate::wire::{codec, frame};
 
 /// One flow that has something queued or in flight.
@@ -66,7 +66,7 @@ pub(super) struct Round<'a> {
 
 impl FlowState {
     pub(super) fn is_small(&self) -> bool {
-        self.bytes <= SMALL_QUEUE_BYTES + HEADERS_BYTES && !self.wants_more
+        self.bytes <= SMALL_FLOW_BYTES_MAX && !self.wants_more
     }
 
     /// Whether its outlet takes no more, or the peer may have to hold enough. `all_behind` is the sum of `behind` over all flows.
@@ -186,5 +186,3 @@ fn as_body(round: &Round<'_>, flow: Flow, frame: &Bytes) -> Option<Item> {
 
 /// What a flow sends on its lane in a round trip, between its batches. The rest of the window is for stubs and other senders.
 const UNBATCHED_BYTES_MAX: usize = STREAM_WINDOW_BYTES as usize / 2;
-/// What a small flow may have besides [`SMALL_QUEUE_BYTES`] of bodies: the header of a frame with the longest name, and a few more.
-const HEADERS_BYTES: usize = 512;

@@ -19,6 +19,8 @@
 
 use std::time::{Duration, Instant};
 
+use super::probe::{Probe, Sample, Verdict};
+use super::span::Span;
 use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD};
 use crate::route::PathKind;
 
@@ -61,6 +63,7 @@ pub(super) struct DelayLimit {
     /// The time since the base was measured.
     unchecked: Span,
     lull: Lull,
+    probe: Probe,
     round: Round,
     phase: Phase,
 }
@@ -92,13 +95,6 @@ struct Lull {
     least: Option<Duration>,
 }
 
-/// A number of rounds, and how long they took.
-#[derive(Debug, Clone, Copy, Default)]
-struct Span {
-    rounds: f32,
-    seconds: f32,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// The limit applies.
@@ -107,8 +103,12 @@ enum Phase {
     Draining,
     /// The floor applies, and the round measures the base.
     Measuring,
-    /// The limit applies again, but the packets of the round were sent at the floor. So its rate says nothing.
+    /// The limit applies again, but the packets of the round were sent under another. So its rate says nothing.
     Refilling,
+    /// Twice the limit applies, and the packets of the round were sent before it did.
+    Doubling,
+    /// Twice the limit applies, and the rounds show whether the rate follows.
+    Probing,
 }
 
 impl DelayLimit {
@@ -130,6 +130,7 @@ impl DelayLimit {
             checks: 0,
             unchecked: DRAIN_GAP,
             lull: Lull::default(),
+            probe: Probe::default(),
             round: Round::new(now, false),
             phase: Phase::Steady,
         }
@@ -140,6 +141,7 @@ impl DelayLimit {
         match self.phase {
             Phase::Steady | Phase::Refilling => self.bytes.max(self.floor()),
             Phase::Draining | Phase::Measuring => self.floor(),
+            Phase::Doubling | Phase::Probing => 2 * self.bytes.max(self.floor()),
         }
     }
 
@@ -211,13 +213,22 @@ impl DelayLimit {
                     self.forget_queue();
                 }
                 let is_check_due = self.checks > 0 && self.unchecked.covers(CHECK_EVERY);
-                if is_check_due || self.delayed.covers(PATIENCE) { Phase::Draining } else { Phase::Steady }
+                if is_check_due || self.delayed.covers(PATIENCE) {
+                    self.probe.forget_rounds();
+                    Phase::Draining
+                } else if self.begins_probe(took) {
+                    Phase::Doubling
+                } else {
+                    Phase::Steady
+                }
             }
             Phase::Draining => Phase::Measuring,
             Phase::Measuring => {
                 self.measured(rate);
                 Phase::Refilling
             }
+            Phase::Doubling => Phase::Probing,
+            Phase::Probing => self.probed(took),
             Phase::Refilling => Phase::Steady,
         };
 
@@ -268,6 +279,36 @@ impl DelayLimit {
         self.bytes = (next.max(least) as u64).min(ceiling);
     }
 
+    /// Notes a steady round, and returns whether a probe begins.
+    fn begins_probe(&mut self, took: Duration) -> bool {
+        // Such a queue would count as long, if the allowance did not excuse the floor.
+        let is_delayed =
+            self.round.least.saturating_sub(self.base) > ALLOWANCE_MIN.max(self.base / 4) * 3 / 2;
+        if self.round.is_limited && is_delayed && self.bytes() <= PROBED_FLOORS_MAX * self.floor() {
+            return self.probe.begins_after(self.round.sample(took));
+        }
+        self.probe.forget_rounds();
+        false
+    }
+
+    /// Handles the end of a round with twice the limit. Returns the next phase.
+    fn probed(&mut self, took: Duration) -> Phase {
+        if !self.round.is_limited {
+            // The backlog has ended, so the next one gets a probe.
+            self.probe = Probe::default();
+            return Phase::Refilling;
+        }
+
+        let Some(verdict) = self.probe.judge(self.round.sample(took)) else { return Phase::Probing };
+        if let Verdict::Longer(base) = verdict {
+            self.base = base;
+            self.checks = CHECKS;
+            self.unchecked = Span::default();
+            self.forget_queue();
+        }
+        Phase::Refilling
+    }
+
     fn forget_queue(&mut self) {
         self.delayed = Span::default();
         self.queued = None;
@@ -295,6 +336,7 @@ impl DelayLimit {
             if least > self.base + self.allowance / parts {
                 self.base = least;
                 self.checks = CHECKS;
+                self.probe = Probe::default();
             }
             // The path may have become narrower.
             if !self.is_large() {
@@ -322,6 +364,10 @@ impl Round {
     fn new(began: Instant, is_limited: bool) -> Self {
         Self { began, delivered: 0, least: Duration::MAX, is_limited }
     }
+
+    fn sample(&self, took: Duration) -> Sample {
+        Sample { took, delivered: self.delivered, round_trip: self.least }
+    }
 }
 
 impl QueuedRate {
@@ -334,17 +380,6 @@ impl QueuedRate {
         let differs = (rate - self.first).abs() > self.first * RATE_NOISE;
         self.differing_rounds = if differs { self.differing_rounds + 1 } else { 0 };
         self.differing_rounds >= MOVED_ROUNDS
-    }
-}
-
-impl Span {
-    fn add(&mut self, round: Duration, weight: f32) {
-        self.rounds += weight;
-        self.seconds += round.as_secs_f32() * weight;
-    }
-
-    fn covers(self, other: Self) -> bool {
-        self.rounds >= other.rounds && self.seconds >= other.seconds
     }
 }
 
@@ -383,3 +418,5 @@ const LULL: Duration = Duration::from_secs(2);
 /// How often a raised base is measured again, and how many times.
 const CHECK_EVERY: Span = Span { rounds: 6.0, seconds: 0.2 };
 const CHECKS: u32 = 4;
+/// The largest limit that gets a probe, in floors. The floor and the surplus alone make one and a half.
+const PROBED_FLOORS_MAX: u64 = 3;

@@ -11,6 +11,8 @@
 //! | File | Job |
 //! |---|---|
 //! | `delay` | the limit that follows the round trip, as a pure function of acknowledgements |
+//! | `probe` | whether a path that delays a small flight is narrow, or has become longer |
+//! | `span` | a length of time in round trips and in seconds |
 //! | `controller` | CUBIC and that limit, as quinn-proto's congestion controller |
 //! | `observer` | what the controller shares with the rest of the connection |
 //! | `flight` | how much the sending half may write to QUIC now |
@@ -19,6 +21,8 @@ mod controller;
 mod delay;
 mod flight;
 mod observer;
+mod probe;
+mod span;
 
 pub(crate) use self::controller::ObservedControllerFactory;
 pub(crate) use self::flight::{Flight, Room};

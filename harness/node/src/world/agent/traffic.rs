@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta::{ClusterNode, Context, ExitReason, Pid, Received, SendError};
+use regatta::{ClusterNode, Context, ExitReason, NodeId, Pid, Received, SendError};
 use regatta_scenario::model::Address;
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -48,7 +48,14 @@ impl Agent {
         let (number, shared) = (self.context.shared.next_number(), self.context.shared.clone());
         let node = self.node.clone();
         let call = self.temporary("call", move |mut context| async move {
-            context.monitor(target);
+            // A monitor opens no connection, and would fire at once. The request may open one.
+            let has_target = |peer: &NodeId| peer.incarnation == target.incarnation();
+            let is_connected =
+                has_target(node.id()) || node.connections().iter().any(|it| has_target(&it.peer));
+            if is_connected {
+                context.monitor(target);
+            }
+
             let request = message::write(Kind::Request, context.alias_once(), number, &body);
             shared.record_sent(&request, target);
             send_by(&node, &route, target, &request).await.map_err(|error| {
@@ -59,6 +66,10 @@ impl Agent {
                 };
                 NodeError::with_cause(cause, format!("the request was not sent: {error}"))
             })?;
+            if !is_connected {
+                context.monitor(target);
+            }
+
             loop {
                 match context.recv_timeout(deadline).await {
                     None => return Err(NodeError::with_cause(Cause::Timeout, "no reply came in time")),

@@ -12,6 +12,7 @@ use super::message::{self, Kind, Message};
 use super::setup::Setup;
 use super::shared::SharedState;
 use super::tally::Tally;
+use super::waiting_sends::Receiver;
 
 /// Missing sequence numbers of one sender that are remembered.
 const MISSING_MAX: usize = 65_536;
@@ -168,8 +169,8 @@ impl Inbox {
     /// Sends a message and records it. Returns whether it was accepted.
     pub async fn send(&self, to: Pid, bytes: Vec<u8>) -> bool {
         let copy = self.shared.recorder.messages.then(|| bytes.clone());
-        let accepted =
-            self.shared.sends.track(self.context.pid(), to, self.context.send(to, bytes)).await.is_ok();
+        let send = self.context.send(to, bytes);
+        let accepted = self.shared.sends.track(self.context.pid(), Receiver::Process(to), send).await.is_ok();
         if accepted && let Some(bytes) = copy {
             self.shared.record_sent(&bytes, to);
         }

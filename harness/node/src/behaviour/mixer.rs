@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::inbox::Inbox;
 use super::message::{self, HEADER_BYTES, Kind};
 use super::setup::Setup;
+use super::waiting_sends::Receiver;
 
 /// Sizes of messages: within a datagram, of several, and on both sides of the size that gets a separate stream.
 const SIZES: [usize; 8] = [HEADER_BYTES, 40, 100, 1_100, 20_000, 65_536, 65_537, 150_000];
@@ -90,7 +91,8 @@ impl Mixer {
         };
         let _counted = match way {
             Acked => tally.call(*deadline, &AckError::Timeout, send).await,
-            _ => shared.sends.track(context.pid(), to, send).await,
+            Group => shared.sends.track(context.pid(), Receiver::Group, send).await,
+            _ => shared.sends.track(context.pid(), Receiver::Process(to), send).await,
         };
     }
 }

@@ -37,7 +37,7 @@ mod shared;
 mod shutdown;
 mod supervisor;
 mod tally;
-mod waiting_sends;
+pub(crate) mod waiting_sends;
 mod watcher;
 pub mod work;
 

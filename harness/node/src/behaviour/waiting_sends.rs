@@ -12,7 +12,15 @@ use regatta::Pid;
 #[derive(Debug, Default)]
 pub(crate) struct WaitingSends {
     next_number: AtomicU64,
-    all: Mutex<BTreeMap<u64, (Pid, Pid)>>,
+    all: Mutex<BTreeMap<u64, (Pid, Receiver)>>,
+}
+
+/// Where a send goes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Receiver {
+    Process(Pid),
+    /// Its members may be on any node.
+    Group,
 }
 
 /// Removes a send that ends or is cancelled.
@@ -26,7 +34,7 @@ impl Drop for Listed<'_> {
 
 impl WaitingSends {
     /// Awaits a send, and lists it while it waits.
-    pub(crate) async fn track<T>(&self, from: Pid, to: Pid, send: impl Future<Output = T>) -> T {
+    pub(crate) async fn track<T>(&self, from: Pid, to: Receiver, send: impl Future<Output = T>) -> T {
         let (mut send, mut listed) = (pin!(send), None);
         poll_fn(|cx| {
             let polled = send.as_mut().poll(cx);
@@ -41,7 +49,7 @@ impl WaitingSends {
     }
 
     /// Sender and receiver of each send, by a number that no other send has.
-    pub(crate) fn all(&self) -> BTreeMap<u64, (Pid, Pid)> {
+    pub(crate) fn all(&self) -> BTreeMap<u64, (Pid, Receiver)> {
         self.all.lock().clone()
     }
 }

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::cluster::{EventsError, MemberInfo, NodeChange, NodeEvents};
+use regatta::cluster::{ConnectionInfo, EventsError, MemberInfo, NodeChange, NodeEvents};
 use regatta::{ClusterNode, NodeId};
 use tokio::time::sleep;
 
+use crate::behaviour::waiting_sends::Receiver;
 use crate::behaviour::{Setup, SharedState};
 
 /// How long a node has to correct what seems wrong. A dial on demand ends within 3 s.
@@ -118,16 +119,21 @@ fn waits(node: &ClusterNode, shared: &SharedState) -> Problems {
     }
     let connections = node.connections();
     for (number, (from, to)) in shared.sends.all() {
-        let connection =
-            connections.iter().find(|connection| connection.peer.incarnation == to.incarnation());
-        let although = match connection {
+        let leads_to_it = |connection: &&ConnectionInfo| match to {
+            Receiver::Process(pid) => connection.peer.incarnation == pid.incarnation(),
+            Receiver::Group => true,
+        };
+        let although = match connections.iter().filter(leads_to_it).map(|it| it.queued_bytes).max() {
             _ if from.incarnation() != node.id().incarnation => continue,
             None => "there is no connection",
-            Some(connection) if connection.queued_bytes == 0 => "the queue is empty",
+            Some(0) => "the queue is empty",
             Some(_) => continue,
         };
-        let message =
-            format!("`{}` still waits to send to `{}`, although {although}", label(from), label(to));
+        let to = match to {
+            Receiver::Process(pid) => format!("`{}`", label(pid)),
+            Receiver::Group => "a group".to_owned(),
+        };
+        let message = format!("`{}` still waits to send to {to}, although {although}", label(from));
         problems.insert((WAITS, number.to_string()), message);
     }
     problems

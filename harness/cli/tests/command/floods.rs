@@ -53,6 +53,15 @@ expect = [{ id = "whole", finally = "loads.flood.errors == 0" }]"#;
 }
 
 #[test]
+fn a_flood_that_outlasts_a_tolerated_timeout_leaves_no_task_on_its_node() {
+    let keys = r#"timeout = "3s"
+tolerate = ["failed-steps"]
+network = { default = { bandwidth = "10Mbit" } }
+load = [{ id = "flood", from = "n1", to = "sink", model = "flood", duration = "10min" }]"#;
+    runs("sim", keys, r#"{ load = ["flood"] }"#, 0, "the `timeout` has ended the steps after");
+}
+
+#[test]
 fn a_flood_without_a_rate_names_the_cause() {
     let step = r#"{ load = ["flood"] }"#;
     let flood = |keys: &str| {

@@ -113,13 +113,17 @@ impl ScenarioRunner {
             let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
             self.session.find(finding(Outcome::Fail, "nemesis", message));
         }
-        if played.is_err() && !scenario.tolerates(Tolerance::FailedSteps) {
+        if played.is_err() {
             let (line, position) = self.position();
             let within = within.as_secs_f64();
-            let message = format!(
-                "the run was given up after {within} s, {position}; `timeout` sets how long it may take"
-            );
-            self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
+            if scenario.tolerates(Tolerance::FailedSteps) {
+                self.session.note(format!("the `timeout` has ended the steps after {within} s, {position}"));
+            } else {
+                let message = format!(
+                    "the run was given up after {within} s, {position}; `timeout` sets how long it may take"
+                );
+                self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
+            }
         }
         self.recover().await;
         self.injector.warn_at_end_of_run();

@@ -15,6 +15,7 @@ use regatta_os::NodeIndex;
 use regatta_scenario::document::Figures;
 use regatta_scenario::model::AttachList;
 use serde_json::Value;
+use tokio::sync::SetOnce;
 
 use super::calls::Calls;
 use super::checks::Checks;
@@ -90,6 +91,8 @@ pub(crate) struct Agent {
     calls: Calls,
     sampler: Option<Sampler>,
     checks: Arc<Checks>,
+    /// Is set when the node and its processes have shut down.
+    stopped: SetOnce<()>,
     /// The last view, and the node's count of changes when it was taken.
     last: Mutex<Option<(u64, Arc<NodeView>)>>,
 }
@@ -145,6 +148,7 @@ impl Agent {
             calls: Calls::default(),
             sampler: context.settings.is_watched.then(Sampler::new),
             checks,
+            stopped: SetOnce::new(),
             last: Mutex::default(),
         })
     }
@@ -231,7 +235,12 @@ impl Agent {
             NodeCommand::Query(query) => {
                 reply(self.node.exchange(self.node.name(), query).await.map_err(NodeError::new)?)
             }
-            NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
+            NodeCommand::Load { load, to, label } => tokio::select! {
+                biased;
+                figures = self.load(load, &to, &label) => reply(figures?),
+                // Its task would count as one that the node has left behind.
+                () = self.stopped.wait() => Err(NodeError::gone()),
+            },
             NodeCommand::RequestTotals { load } => reply(self.load_states.totals(&load)),
             NodeCommand::ProbeLoad { load } => reply(self.probe_load(load).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
@@ -427,6 +436,7 @@ impl Agent {
         self.node.shutdown();
         self.node.ended().await;
         let unresponsive = self.node.runtime().shutdown().await.unresponsive.len();
+        let _stopped_before = self.stopped.set(());
         if unresponsive == 0 {
             Vec::new()
         } else {

@@ -185,7 +185,9 @@ impl Reserve {
         }
 
         let headroom = self.total / HEADROOM_DIVISOR;
-        if free - bytes >= headroom {
+        // Its holding does not count against a small sender, or it could never queue all that it has, and look small again.
+        let needed = if bytes <= SMALL_FLOW_BYTES_MAX { cost(len) } else { bytes };
+        if free - needed >= headroom {
             return true;
         }
 

@@ -54,7 +54,7 @@ pub(super) struct DelayLimit {
     delayed: Span,
     /// On a long path, the rate since the queue has appeared or the base was measured.
     queued: Option<QueuedRate>,
-    /// On a long path, the peer's full packets until this round, and whether those of the last round were a flood.
+    /// On a long path or near the floor, the peer's full packets until this round, and whether those of the last round were a flood.
     received: u64,
     peer_floods: bool,
     /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
@@ -105,7 +105,7 @@ enum Phase {
     Measuring,
     /// The limit applies again, but the packets of the round were sent under another. So its rate says nothing.
     Refilling,
-    /// Twice the limit applies, and the packets of the round were sent before it did.
+    /// A probe has doubled the limit, and the packets of the round were sent before that.
     Doubling,
     /// Twice the limit applies, and the rounds show whether the rate follows.
     Probing,
@@ -187,7 +187,7 @@ impl DelayLimit {
 
         let ends_round = ack.sent >= self.round.began && now > self.round.began;
         if ends_round {
-            if self.is_long_path() {
+            if self.is_long_path() || self.is_held_near_floor() {
                 let before = std::mem::replace(&mut self.received, received());
                 self.peer_floods =
                     (self.received - before) * self.mtu * PEER_FLOOD_PARTS > self.round.delivered;
@@ -214,7 +214,7 @@ impl DelayLimit {
                 }
                 let is_check_due = self.checks > 0 && self.unchecked.covers(CHECK_EVERY);
                 if is_check_due || self.delayed.covers(PATIENCE) {
-                    self.probe.forget_rounds();
+                    self.probe.reset();
                     Phase::Draining
                 } else if self.begins_probe(took) {
                     Phase::Doubling
@@ -284,22 +284,23 @@ impl DelayLimit {
         // Such a queue would count as long, if the allowance did not excuse the floor.
         let is_delayed =
             self.round.least.saturating_sub(self.base) > ALLOWANCE_MIN.max(self.base / 4) * 3 / 2;
-        if self.round.is_limited && is_delayed && self.bytes() <= PROBED_FLOORS_MAX * self.floor() {
+        if is_delayed && self.is_held_near_floor() && !self.peer_floods {
             return self.probe.begins_after(self.round.sample(took));
         }
-        self.probe.forget_rounds();
+        self.probe.reset();
         false
     }
 
     /// Handles the end of a round with twice the limit. Returns the next phase.
     fn probed(&mut self, took: Duration) -> Phase {
-        if !self.round.is_limited {
-            // The backlog has ended, so the next one gets a probe.
-            self.probe = Probe::default();
-            return Phase::Refilling;
-        }
+        let verdict = if self.round.is_limited && !self.peer_floods {
+            self.probe.judge(self.round.sample(took))
+        } else {
+            Some(Verdict::NotLonger)
+        };
+        let Some(verdict) = verdict else { return Phase::Probing };
 
-        let Some(verdict) = self.probe.judge(self.round.sample(took)) else { return Phase::Probing };
+        self.probe.reset();
         if let Verdict::Longer(base) = verdict {
             self.base = base;
             self.checks = CHECKS;
@@ -336,7 +337,6 @@ impl DelayLimit {
             if least > self.base + self.allowance / parts {
                 self.base = least;
                 self.checks = CHECKS;
-                self.probe = Probe::default();
             }
             // The path may have become narrower.
             if !self.is_large() {
@@ -348,6 +348,10 @@ impl DelayLimit {
             self.checks -= 1;
         }
         self.unchecked = Span::default();
+    }
+
+    fn is_held_near_floor(&self) -> bool {
+        self.round.is_limited && self.bytes <= PROBED_FLOORS_MAX * self.floor()
     }
 
     /// Whether the limit is so large that its surplus need not make a queue.

@@ -3,6 +3,8 @@
 //! On a narrow path, even the floor makes a queue, so the delay limit expects one. A path that has become longer before any round
 //! has shown its capacity looks the same. A probe doubles the limit for a few rounds: on the narrow path the round trip
 //! follows, and on the longer one the rate does.
+//!
+//! There is no probe beside a flood from the peer. On a narrow path, the peer would give way to it, and not recover.
 
 use std::time::Duration;
 
@@ -14,8 +16,10 @@ pub(super) struct Probe {
     /// The rounds in a row in which a limit near the floor has seemed to make a queue, and those of the probe.
     before: Rounds,
     during: Rounds,
-    /// The round trip before the last probe. A probe delays small messages on a narrow path, so only a longer one gets another.
+    /// The round trip before the probe.
     round_trip: Duration,
+    /// Whether a probe has made a queue. The capacity is then known, and another would only delay small messages again.
+    has_filled_path: bool,
 }
 
 /// What a probe has found.
@@ -44,41 +48,29 @@ struct Rounds {
 impl Probe {
     /// Notes a round in which a limit near the floor has seemed to make a queue. Returns whether a probe begins.
     pub(super) fn begins_after(&mut self, round: Sample) -> bool {
-        if round.round_trip <= self.round_trip * 3 / 2 {
-            self.forget_rounds();
-            return false;
-        }
-
         self.before.add(round);
-        let begins = self.before.span.covers(PATIENCE);
-        if begins {
-            self.round_trip = round.round_trip;
-        }
-        begins
+        self.round_trip = round.round_trip;
+        !self.has_filled_path && self.before.span.covers(PATIENCE)
     }
 
     /// Notes a round with twice the limit. Returns `None` while the probe goes on.
     pub(super) fn judge(&mut self, round: Sample) -> Option<Verdict> {
-        self.during.add(round);
-        let has_queued = round.round_trip > self.round_trip * 5 / 4;
-        if !has_queued && self.during.span.rounds < ROUNDS {
-            return None;
-        }
-
-        if has_queued {
-            self.forget_rounds();
+        if round.round_trip > self.round_trip * 5 / 4 {
+            self.has_filled_path = true;
             return Some(Verdict::NotLonger);
         }
 
-        // It has delayed nothing, so another may follow.
-        let Self { before, during, round_trip } = std::mem::take(self);
-        let has_gained = during.rate() > before.rate() * GAIN_MIN;
-        Some(if has_gained { Verdict::Longer(round_trip) } else { Verdict::NotLonger })
+        self.during.add(round);
+        if self.during.span.rounds < ROUNDS {
+            return None;
+        }
+        let has_followed = self.during.rate() > self.before.rate() * GAIN_MIN;
+        Some(if has_followed { Verdict::Longer(self.round_trip) } else { Verdict::NotLonger })
     }
 
-    pub(super) fn forget_rounds(&mut self) {
-        self.before = Rounds::default();
-        self.during = Rounds::default();
+    /// Ends a probe, or the delay that would have led to one.
+    pub(super) fn reset(&mut self) {
+        *self = Self { has_filled_path: self.has_filled_path, ..Self::default() };
     }
 }
 
@@ -97,5 +89,5 @@ impl Rounds {
 const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
 /// The length of a probe. With so little in flight, the rate of a single round can be off by half.
 const ROUNDS: f32 = 4.0;
-/// The rate has followed the limit if it grows by this factor. Beside a flood from the peer, a narrow path may gain less.
+/// The rate has followed the limit if it grows by this factor. Whole messages keep it from following exactly.
 const GAIN_MIN: f64 = 1.4;

@@ -217,7 +217,8 @@ pub(crate) fn a_thread_outside_of_the_simulation_can_wake_a_task_and_a_thread() 
 }
 
 pub(crate) fn explore_finds_a_deadlock_a_lost_wake_up_and_a_lost_update() {
-    let explore = "regatta explore --seeds 1..60 --faults delay --fail-fast --no-shrink --report out";
+    // One seed in thirteen finds the lost wake-up, and each change of the code moves the points of preemption.
+    let explore = "regatta explore --seeds 1..200 --faults delay --fail-fast --no-shrink --report out";
     for (service, finding) in [
         ("deadlock", "gets an answer once the faults have ended"),
         ("lost wake-up", "gets an answer once the faults have ended"),

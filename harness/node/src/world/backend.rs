@@ -39,6 +39,9 @@ pub struct NodeLaunch {
     pub build: Build,
     /// Its last address. A restarted node takes it again, because its peers dial it there.
     pub addr: Option<SocketAddr>,
+    /// By how much a fault keeps the wall clock of its machine wrong.
+    #[serde(default)]
+    pub clock_offset_ms: i64,
 }
 
 /// What can happen to the container of a node.

@@ -85,6 +85,9 @@ impl UdpNode {
             Some(addr) => bind(addr).or_else(|_| bind(fresh))?,
             None => bind(fresh)?,
         };
+        // In real time, a peer's handshake could be faster than the command that restores the fault.
+        clock.set(launch.clock_offset_ms, 0.0);
+
         let addr = SocketAddr::new(ip, node.local_addr()?.port());
         let platform = UdpPlatform { tap: tap.clone(), tokio: tokio::runtime::Handle::current() };
         let agent = Agent::new(launch.index, launch.before, node, context, clock.clone(), Arc::new(platform));

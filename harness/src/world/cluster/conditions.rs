@@ -69,6 +69,14 @@ impl Conditions {
         });
         current.collect()
     }
+
+    pub(super) fn clock_offset_ms(&self, now: Instant) -> i64 {
+        let offset = self.at(now).into_iter().find_map(|condition| match condition {
+            Condition::Clock { offset_ms, .. } => Some(offset_ms),
+            _ => None,
+        });
+        offset.unwrap_or(0)
+    }
 }
 
 impl Cluster {

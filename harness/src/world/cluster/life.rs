@@ -180,7 +180,12 @@ impl Cluster {
         let before = state.launches.get(&index).copied().unwrap_or_default();
         let last = state.network.addresses.iter().rev().find(|(_, node)| *node == index);
         let build = state.builds[&node.name];
-        Ok((NodeLaunch { index, before, build, addr: last.map(|(addr, _)| *addr) }, identity))
+        let conditions = state.conditions.get(&node.name);
+        let clock_offset_ms = conditions.map_or(0, |all| all.clock_offset_ms(self.context.clock.now()));
+        Ok((
+            NodeLaunch { index, before, build, addr: last.map(|(addr, _)| *addr), clock_offset_ms },
+            identity,
+        ))
     }
 
     async fn dial_targets(&self, started: Started<'_>) {

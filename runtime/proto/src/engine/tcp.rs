@@ -49,6 +49,8 @@ struct Awaited {
     packet: u64,
     /// What is left of its time. Counted in heartbeats, so that a stall of this node does not use it up.
     patience: Duration,
+    /// The bytes that had been carried one heartbeat before it.
+    carried_before: u64,
 }
 
 impl TcpState {
@@ -68,8 +70,9 @@ impl TcpState {
     }
 
     /// Counts a heartbeat. Returns whether the stream has fallen behind.
-    fn is_late(&mut self, heartbeat: Duration, rtt: Duration) -> bool {
-        if let Some(Awaited { packet, patience }) = &mut self.awaited {
+    fn is_late(&mut self, heartbeat: Duration, rtt: Duration, carried_bytes: u64) -> bool {
+        let carried_before = std::mem::replace(&mut self.carried_bytes, carried_bytes);
+        if let Some(Awaited { packet, patience, .. }) = &mut self.awaited {
             if self.path.acknowledged.load(Relaxed) <= *packet {
                 *patience = patience.saturating_sub(heartbeat);
                 return self.was_timely && patience.is_zero();
@@ -77,9 +80,15 @@ impl TcpState {
             self.was_timely |= !patience.is_zero();
         }
 
-        self.awaited =
-            Some(Awaited { packet: self.path.sent.load(Relaxed) + 1, patience: PATIENCE_MIN.max(4 * rtt) });
+        let packet = self.path.sent.load(Relaxed) + 1;
+        self.awaited = Some(Awaited { packet, patience: PATIENCE_MIN.max(4 * rtt), carried_before });
         false
+    }
+
+    /// Whether the stream has much to deliver. One that waits for a lost segment carries nothing meanwhile, so the time before counts too.
+    fn is_busy(&self) -> bool {
+        let carried = self.awaited.as_ref().map_or(0, |awaited| self.carried_bytes - awaited.carried_before);
+        self.is_blocked || carried >= BUSY_BYTES
     }
 }
 
@@ -198,12 +207,11 @@ impl Engine {
         let rtt = connection.quic.rtt();
         let stats = connection.quic.stats();
         let tcp = &mut connection.tcp;
-        let before = std::mem::replace(&mut tcp.carried_bytes, stats.udp_tx.bytes + stats.udp_rx.bytes);
-        let is_late = tcp.is_late(self.limits.heartbeat_interval, rtt);
+        let is_late =
+            tcp.is_late(self.limits.heartbeat_interval, rtt, stats.udp_tx.bytes + stats.udp_rx.bytes);
 
         // A quiet stream stays until the next is open, in case it recovers. A busy one would crowd the next off the path.
-        let is_busy = tcp.is_blocked || tcp.carried_bytes - before >= BUSY_BYTES;
-        if is_late && is_busy && tcp.opened_at.take().is_some() {
+        if is_late && tcp.is_busy() && tcp.opened_at.take().is_some() {
             tcp.is_blocked = true;
             tcp.has_ended = true;
             self.stream_commands.push_back((connection.route, StreamCommand::Reset));
@@ -280,5 +288,5 @@ impl Engine {
 const LINGER_MAX: Duration = Duration::from_millis(800);
 /// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
 const PATIENCE_MIN: Duration = Duration::from_millis(500);
-/// More than heartbeats and probes make between two heartbeats.
+/// More than heartbeats and probes make while a packet is awaited.
 const BUSY_BYTES: u64 = 16_000;

@@ -163,6 +163,8 @@ mod tests {
             features: None,
             application_version: String::new(),
             has_roster: false,
+            hidden: false,
+            sparse: false,
         }
     }
 

@@ -31,6 +31,10 @@ pub struct VerifiedPeer {
     pub(crate) application_version: String,
     /// Whether its hello announces a roster.
     pub(crate) has_roster: bool,
+    /// Whether its hello says that it is hidden.
+    pub(crate) hidden: bool,
+    /// Whether its hello says that it does not connect to all members.
+    pub(crate) sparse: bool,
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
@@ -102,6 +106,8 @@ pub fn verify(
         features,
         application_version,
         has_roster: hello.has_roster,
+        hidden: hello.hidden,
+        sparse: hello.sparse,
     })
 }
 
@@ -132,6 +138,8 @@ mod tests {
             message_bytes_max: 1 << 20,
             bodies_bytes_max: 0,
             has_roster: false,
+            hidden: false,
+            sparse: false,
         }
     }
 

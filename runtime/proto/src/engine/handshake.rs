@@ -393,6 +393,8 @@ impl Engine {
             message_bytes_max: self.limits.message_bytes_max as u64,
             bodies_bytes_max: self.limits.bodies_received_bytes_max(),
             has_roster: self.claimant.has_roster(),
+            hidden: self.members.config().hidden,
+            sparse: !self.members.config().connect_all,
         }
     }
 }

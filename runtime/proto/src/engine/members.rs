@@ -8,6 +8,7 @@ use super::state::Engine;
 use crate::cluster::members::{self, MemberInfo, MemberStatus};
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason};
+use crate::connection::handshake::VerifiedPeer;
 use crate::host::{ConnectError, Event, Host, NodeChange};
 use crate::id::{Incarnation, NodeId};
 use crate::limits::UNVERIFIED_PER_PEER_MAX;
@@ -82,6 +83,9 @@ impl Engine {
         self.heartbeat_due.get_or_insert_with(|| now + self.limits.heartbeat_interval);
         self.end_earlier_incarnation(now, &peer, host);
         self.members.connection_up(&peer, connection.id.generation, connection.addr_to_dial(), now);
+        if let Some(VerifiedPeer { hidden, sparse, .. }) = connection.peer {
+            self.members.handle_hello(&peer.name, hidden, sparse);
+        }
         if self.me.is_client() && connection.is_relay() {
             self.members.reach_all_families();
         }

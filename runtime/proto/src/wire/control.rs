@@ -53,6 +53,12 @@ pub struct Hello {
     /// Whether the node has a roster, and admits other such nodes only if they are of that roster.
     #[prost(bool, tag = "10")]
     pub has_roster: bool,
+    /// The node's own [`Member::hidden`], which follows only after the handshake.
+    #[prost(bool, tag = "11")]
+    pub hidden: bool,
+    /// The same for [`Member::sparse`].
+    #[prost(bool, tag = "12")]
+    pub sparse: bool,
 }
 
 /// The acceptor's reply to a hello.
@@ -466,6 +472,8 @@ mod tests {
             message_bytes_max: 1 << 20,
             bodies_bytes_max: 0,
             has_roster: false,
+            hidden: false,
+            sparse: false,
         };
         let control = Control { body: Some(ControlBody::Hello(hello)), required: true };
         let mut out = BytesMut::new();

@@ -93,6 +93,11 @@ impl Members {
         }
     }
 
+    /// How this node takes part in the cluster.
+    pub(crate) const fn config(&self) -> &MembershipConfig {
+        &self.membership
+    }
+
     /// All members, ordered by name.
     pub(crate) fn all(&self) -> impl Iterator<Item = MemberInfo> {
         self.entries.values().filter(|entry| !entry.id.is_client()).map(|entry| MemberInfo {
@@ -144,6 +149,15 @@ impl Members {
         if may_be_unknown {
             self.announce(&id.name, &id.name, now);
         }
+    }
+
+    /// Applies what a connected member's hello says of it. Its own row may be lost with the connection, and a node that does
+    /// not vote would then count as a lost voter.
+    pub(crate) fn handle_hello(&mut self, name: &NodeName, hidden: bool, sparse: bool) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        // The hello of an earlier release says neither, so only the row clears them.
+        entry.hidden |= hidden;
+        entry.sparse |= sparse;
     }
 
     /// A connected member is at this address, which may be another than before.

@@ -26,7 +26,7 @@ use crate::limits::{CUTS_MAX, RELAYED_CONNECTIONS_MAX};
 use crate::wire::control;
 
 /// The cluster as this node sees it. After a change has spread, it is equal on all nodes that can reach each
-/// other, if each member is known to all of them. During a partition, a new node may not learn of a distant member.
+/// other, if each member is known to all of them. During a partition, a new node and a distant member may not learn of each other.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterView {
     /// This node and all nodes that it can reach, directly or through others, by name.

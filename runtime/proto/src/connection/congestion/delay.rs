@@ -189,8 +189,9 @@ impl DelayLimit {
         if ends_round {
             if self.is_long_path() || self.is_held_near_floor() {
                 let before = std::mem::replace(&mut self.received, received());
-                self.peer_floods =
-                    (self.received - before) * self.mtu * PEER_FLOOD_PARTS > self.round.delivered;
+                let bytes = (self.received - before) * self.mtu;
+                // A peer with a backlog sends more than the floor in a round, however little this end delivers.
+                self.peer_floods = bytes > FLOOR_BYTES && bytes * PEER_FLOOD_PARTS > self.round.delivered;
             }
             self.end_round(now - self.round.began, ceiling);
             self.round = Round::new(now, ack.is_limited);

@@ -18,8 +18,8 @@ pub(super) struct Probe {
     during: Rounds,
     /// The round trip before the probe.
     round_trip: Duration,
-    /// Whether a probe has made a queue. The capacity is then known, and another would only delay small messages again.
-    has_filled_path: bool,
+    /// Such rounds since the last probe, if that made a queue. The path is then narrow, but may be replaced unseen by a long one.
+    since_queue: Option<Span>,
 }
 
 /// What a probe has found.
@@ -48,15 +48,23 @@ struct Rounds {
 impl Probe {
     /// Notes a round in which a limit near the floor has seemed to make a queue. Returns whether a probe begins.
     pub(super) fn begins_after(&mut self, round: Sample) -> bool {
+        if let Some(waited) = &mut self.since_queue {
+            waited.add(round.took, 1.0);
+            if !waited.covers(PAUSE_AFTER_QUEUE) {
+                return false;
+            }
+            self.since_queue = None;
+        }
+
         self.before.add(round);
         self.round_trip = round.round_trip;
-        !self.has_filled_path && self.before.span.covers(PATIENCE)
+        self.before.span.covers(PATIENCE)
     }
 
     /// Notes a round with twice the limit. Returns `None` while the probe goes on.
     pub(super) fn judge(&mut self, round: Sample) -> Option<Verdict> {
         if round.round_trip > self.round_trip * 5 / 4 {
-            self.has_filled_path = true;
+            self.since_queue = Some(Span::default());
             return Some(Verdict::NotLonger);
         }
 
@@ -70,7 +78,7 @@ impl Probe {
 
     /// Ends a probe, or the delay that would have led to one.
     pub(super) fn reset(&mut self) {
-        *self = Self { has_filled_path: self.has_filled_path, ..Self::default() };
+        *self = Self { since_queue: self.since_queue, ..Self::default() };
     }
 }
 
@@ -87,6 +95,8 @@ impl Rounds {
 
 /// How long the delay must last before a probe.
 const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
+/// On a narrow path, each probe delays small messages. With half this pause, that doubles their p99 over TCP at 1 Mbit/s.
+const PAUSE_AFTER_QUEUE: Span = Span { rounds: 2_000.0, seconds: 10.0 };
 /// The length of a probe. With so little in flight, the rate of a single round can be off by half.
 const ROUNDS: f32 = 4.0;
 /// The rate has followed the limit if it grows by this factor. Whole messages keep it from following exactly.

@@ -126,6 +126,8 @@ impl Members {
             let reported = entry.newer_start.take().filter(|(incarnation, _)| *incarnation == id.incarnation);
             entry.id = id.clone();
             entry.version = 0;
+            // This start may vote although the last did not, and a voter that is not counted would allow two majorities.
+            (entry.hidden, entry.sparse) = (false, false);
             // How long an earlier start was away says nothing about this one.
             entry.backoff = Backoff::new(now);
             entry.addrs = reported.map(|(_, addrs)| addrs).unwrap_or_default();

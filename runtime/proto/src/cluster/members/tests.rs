@@ -69,6 +69,21 @@ fn status(members: &Members, name: &str) -> Option<MemberStatus> {
 }
 
 #[test]
+fn a_member_votes_by_the_hello_of_its_latest_start() {
+    for (hidden, sparse) in [(true, false), (false, true)] {
+        let (mut members, now) = (members(), start());
+        let name = node("a", 1).name;
+        members.connection_up(&node("a", 1), 1, addr(1), now);
+        members.handle_hello(&name, hidden, sparse);
+        assert_eq!(members.voters(now, DAY), 1);
+
+        members.connection_up(&node("a", 2), 2, addr(1), now);
+        members.handle_hello(&name, false, false);
+        assert_eq!(members.voters(now, DAY), 2, "before its row has arrived");
+    }
+}
+
+#[test]
 fn a_discovered_member_is_dialled_and_announced_once_it_is_verified() {
     let (mut members, mut now) = (members(), start());
     members.connection_up(&node("a", 1), 1, addr(1), now);

@@ -131,7 +131,7 @@ impl Controller for ObservedController {
         self.review_losses(now);
 
         if let Some(ack) = self.ack.take()
-            && self.delay.handle_ack(now, &ack, self.ceiling(), || self.observer.arrivals().full_packets())
+            && self.delay.handle_ack(now, &ack, self.ceiling(), || self.observer.arrivals().full_bytes())
         {
             self.publish();
         }

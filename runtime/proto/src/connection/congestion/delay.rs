@@ -54,7 +54,7 @@ pub(super) struct DelayLimit {
     delayed: Span,
     /// On a long path, the rate since the queue has appeared or the base was measured.
     queued: Option<QueuedRate>,
-    /// On a long path or near the floor, the peer's full packets until this round, and whether those of the last round were a flood.
+    /// On a long path or near the floor, the bytes of the peer's full packets so far, and whether the last round's were a flood.
     received: u64,
     peer_floods: bool,
     /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
@@ -161,7 +161,7 @@ impl DelayLimit {
 
     /// Learns from an acknowledgement. The limit grows no further than `ceiling`. Returns whether it may have changed.
     ///
-    /// `received` counts the full packets that the peer has ever sent.
+    /// `received` counts the bytes of the full packets that the peer has ever sent.
     pub(super) fn handle_ack(
         &mut self,
         now: Instant,
@@ -189,7 +189,7 @@ impl DelayLimit {
         if ends_round {
             if self.is_long_path() || self.is_held_near_floor() {
                 let before = std::mem::replace(&mut self.received, received());
-                let bytes = (self.received - before) * self.mtu;
+                let bytes = self.received - before;
                 // A peer with a backlog sends more than the floor in a round, however little this end delivers.
                 self.peer_floods = bytes > FLOOR_BYTES && bytes * PEER_FLOOD_PARTS > self.round.delivered;
             }
@@ -294,11 +294,10 @@ impl DelayLimit {
 
     /// Handles the end of a round with twice the limit. Returns the next phase.
     fn probed(&mut self, took: Duration) -> Phase {
-        let verdict = if self.round.is_limited && !self.peer_floods {
-            self.probe.judge(self.round.sample(took))
-        } else {
-            Some(Verdict::NotLonger)
-        };
+        // Also a round that ends the probe early is judged, because a queue in it must delay the next probe.
+        let judged = self.probe.judge(self.round.sample(took));
+        let verdict =
+            if self.round.is_limited && !self.peer_floods { judged } else { Some(Verdict::NotLonger) };
         let Some(verdict) = verdict else { return Phase::Probing };
 
         self.probe.reset();

@@ -15,6 +15,7 @@ pub(crate) struct Arrivals {
     /// Whether any run may be unreported.
     has_news: bool,
     full_packets: u64,
+    full_bytes: u64,
     next_report: Option<Instant>,
 }
 
@@ -32,6 +33,7 @@ impl Arrivals {
     pub(super) fn handle_packet(&mut self, number: u64, bytes: usize) {
         if bytes >= FULL_PACKET_BYTES {
             self.full_packets += 1;
+            self.full_bytes += bytes as u64;
         }
         match self.runs.back_mut() {
             Some(last) if last.packets.end == number => last.packets.end += 1,
@@ -39,10 +41,10 @@ impl Arrivals {
         }
     }
 
-    /// How many of the packets were nearly full.
+    /// The bytes of the packets that were nearly full.
     #[inline]
-    pub(crate) fn full_packets(&self) -> u64 {
-        self.full_packets
+    pub(crate) fn full_bytes(&self) -> u64 {
+        self.full_bytes
     }
 
     #[inline]

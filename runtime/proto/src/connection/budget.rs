@@ -104,7 +104,14 @@ impl SendBudget {
     /// Ends a wait if [`would_resume`](Self::would_resume) holds. After `true`, ask [`admit`](Self::admit) at once.
     #[must_use]
     pub fn resume(&self, refusal: Refusal) -> bool {
-        self.is_open() || self.reserve().resume(refusal)
+        if !self.is_open() {
+            return self.reserve().resume(refusal);
+        }
+
+        let mut reserve = self.reserve();
+        reserve.resume_in_open_queue(refusal);
+        self.lent.store(reserve.lent(), Ordering::SeqCst);
+        true
     }
 
     /// Counts queued bytes.

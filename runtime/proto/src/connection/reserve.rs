@@ -121,6 +121,18 @@ impl Reserve {
         has_room
     }
 
+    /// Ends the wait of a message because the queue has opened.
+    ///
+    /// A sender with a backlog now refills the queue without borrowing, and would then pass for a new one. So it borrows
+    /// the room of a header, which the engine repays when that backlog is sent.
+    pub(super) fn resume_in_open_queue(&mut self, refusal: Refusal) {
+        if refusal.claim == Claim::Backlog {
+            self.resumed = Some(refusal);
+            self.lend(refusal.flow, 0);
+            self.resumed = None;
+        }
+    }
+
     /// Takes room for a body of `len` bytes, if there is any for `flow`.
     pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
         if !self.has_room(flow, len, 0) {
@@ -311,6 +323,20 @@ mod tests {
         }
         let wanting: Vec<_> = reserve.take_loans().iter().map(|loan| loan.wants_more).collect();
         assert_eq!(wanting, [true, false]);
+    }
+
+    #[test]
+    fn a_sender_that_refills_the_open_queue_still_counts_as_a_backlog() {
+        let mut reserve = Reserve::new(TOTAL);
+        let [flooding, small] = [Flow::Ordered(1), Flow::Ordered(2)];
+        reserve.resume_in_open_queue(Refusal { flow: flooding, len: 64, claim: Claim::Backlog });
+        reserve.resume_in_open_queue(Refusal { flow: small, len: 64, claim: Claim::FirstWaiting });
+        assert_eq!([flooding, small].map(|flow| reserve.claim(flow, 64)), [Claim::Backlog, Claim::First]);
+
+        for Loan { flow, bytes, .. } in reserve.take_loans() {
+            reserve.repay(flow, bytes);
+        }
+        assert_eq!(reserve.claim(flooding, 64), Claim::First, "its backlog is sent");
     }
 
     #[test]

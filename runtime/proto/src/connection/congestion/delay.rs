@@ -46,6 +46,8 @@ pub(super) struct DelayLimit {
     allowance: Duration,
     /// The highest rate of a round since the base was last measured, in bytes per second.
     capacity: f64,
+    /// The length of the round before this one, in which its packets were sent.
+    took_before: Duration,
     /// Rounds without a queue that must pass before the limit grows again.
     wary_rounds: u32,
     /// The limit then grows by the acknowledged bytes, halved this many times. Each further such round takes one away.
@@ -54,9 +56,8 @@ pub(super) struct DelayLimit {
     delayed: Span,
     /// On a long path, the rate since the queue has appeared or the base was measured.
     queued: Option<QueuedRate>,
-    /// On a long path or near the floor, the bytes of the peer's full packets so far, and whether the last round's were a flood.
-    received: u64,
-    peer_floods: bool,
+    /// On a long path or near the floor, the bytes of the peer's full packets so far.
+    received: Option<u64>,
     /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
     /// then, and each time the limit would collapse again.
     checks: u32,
@@ -73,6 +74,8 @@ pub(super) struct DelayLimit {
 struct Round {
     began: Instant,
     delivered: u64,
+    /// On a long path or near the floor, the bytes of the peer's full packets.
+    received: u64,
     /// The shortest round trip, without the time that the peer may have waited before it acknowledged.
     least: Duration,
     /// Whether a backlog waited at its start. Otherwise its rate says nothing about the path.
@@ -107,7 +110,7 @@ enum Phase {
     Refilling,
     /// A probe has doubled the limit, and the packets of the round were sent before that.
     Doubling,
-    /// Twice the limit applies, and the rounds show whether the rate follows.
+    /// The doubled limit applies, and the rounds show whether the rate follows.
     Probing,
 }
 
@@ -121,12 +124,12 @@ impl DelayLimit {
             base: Duration::MAX,
             allowance: ALLOWANCE_MIN,
             capacity: 0.0,
+            took_before: Duration::ZERO,
             wary_rounds: 0,
             growth_halvings: 0,
             delayed: Span::default(),
             queued: None,
-            received: 0,
-            peer_floods: false,
+            received: None,
             checks: 0,
             unchecked: DRAIN_GAP,
             lull: Lull::default(),
@@ -141,7 +144,7 @@ impl DelayLimit {
         match self.phase {
             Phase::Steady | Phase::Refilling => self.bytes.max(self.floor()),
             Phase::Draining | Phase::Measuring => self.floor(),
-            Phase::Doubling | Phase::Probing => 2 * self.bytes.max(self.floor()),
+            Phase::Doubling | Phase::Probing => self.probe.limit(self.bytes.max(self.floor())),
         }
     }
 
@@ -187,12 +190,9 @@ impl DelayLimit {
 
         let ends_round = ack.sent >= self.round.began && now > self.round.began;
         if ends_round {
-            if self.is_long_path() || self.is_held_near_floor() {
-                let before = std::mem::replace(&mut self.received, received());
-                let bytes = self.received - before;
-                // A peer with a backlog sends more than the floor in a round, however little this end delivers.
-                self.peer_floods = bytes > FLOOR_BYTES && bytes * PEER_FLOOD_PARTS > self.round.delivered;
-            }
+            let before = self.received;
+            self.received = (self.is_long_path() || self.is_held_near_floor()).then(received);
+            self.round.received = self.received.zip(before).map_or(0, |(now, before)| now - before);
             self.end_round(now - self.round.began, ceiling);
             self.round = Round::new(now, ack.is_limited);
         }
@@ -201,7 +201,11 @@ impl DelayLimit {
 
     fn end_round(&mut self, took: Duration, ceiling: u64) {
         let rate = self.round.delivered as f64 / took.as_secs_f64();
-        self.capacity = self.capacity.max(rate);
+        // Near the floor, a queue of the peer can bunch the few acknowledgements, so that a round seems faster than the path.
+        // The allowance would shrink, and the floor's own queue would pass for a longer path.
+        let took_before = std::mem::replace(&mut self.took_before, took);
+        let interval = if self.is_held_near_floor() { took.max(took_before) } else { took };
+        self.capacity = self.capacity.max(self.round.delivered as f64 / interval.as_secs_f64());
         self.unchecked.add(took, 1.0);
 
         self.phase = match self.phase {
@@ -235,7 +239,7 @@ impl DelayLimit {
 
         // On a narrow path, the floor alone makes a queue. That must not be taken for a longer path.
         let floors = Duration::from_secs_f64((2.0 * self.floor() as f64 / self.capacity).min(1.0));
-        self.allowance = ALLOWANCE_MIN.max(self.base / 4).max(floors);
+        self.allowance = self.wide_path_allowance().max(floors);
     }
 
     /// Sets the limit by a round in which a backlog has waited.
@@ -244,7 +248,7 @@ impl DelayLimit {
         let is_long = queue > self.allowance * 3 / 2;
         if is_long {
             self.delayed.add(took, 1.0);
-        } else if queue > self.allowance / 4 && self.is_long_path() && !self.peer_floods {
+        } else if queue > self.allowance / 4 && self.is_long_path() && !self.round.peer_floods() {
             self.delayed.add(took, FULL_PATH_WEIGHT);
             let has_moved = self.queued.get_or_insert(QueuedRate::new(rate)).has_moved(rate);
             if has_moved && self.unchecked.covers(DRAIN_GAP) {
@@ -283,30 +287,31 @@ impl DelayLimit {
     /// Notes a steady round, and returns whether a probe begins.
     fn begins_probe(&mut self, took: Duration) -> bool {
         // Such a queue would count as long, if the allowance did not excuse the floor.
-        let is_delayed =
-            self.round.least.saturating_sub(self.base) > ALLOWANCE_MIN.max(self.base / 4) * 3 / 2;
-        if is_delayed && self.is_held_near_floor() && !self.peer_floods {
+        let is_delayed = self.round.least.saturating_sub(self.base) > self.wide_path_allowance() * 3 / 2;
+        if is_delayed && self.is_held_near_floor() {
             return self.probe.begins_after(self.round.sample(took));
         }
         self.probe.reset();
         false
     }
 
-    /// Handles the end of a round with twice the limit. Returns the next phase.
+    /// Handles the end of a round of a probe. Returns the next phase.
     fn probed(&mut self, took: Duration) -> Phase {
         // Also a round that ends the probe early is judged, because a queue in it must delay the next probe.
         let judged = self.probe.judge(self.round.sample(took));
-        let verdict =
-            if self.round.is_limited && !self.peer_floods { judged } else { Some(Verdict::NotLonger) };
-        let Some(verdict) = verdict else { return Phase::Probing };
-
-        self.probe.reset();
-        if let Verdict::Longer(base) = verdict {
-            self.base = base;
-            self.checks = CHECKS;
-            self.unchecked = Span::default();
-            self.forget_queue();
+        let verdict = if self.round.is_limited { judged } else { Some(Verdict::NotLonger) };
+        match verdict {
+            None => return Phase::Probing,
+            Some(Verdict::DoubleAgain) => return Phase::Doubling,
+            Some(Verdict::NotLonger) => {}
+            Some(Verdict::Longer(base)) => {
+                self.base = base;
+                self.checks = CHECKS;
+                self.unchecked = Span::default();
+                self.forget_queue();
+            }
         }
+        self.probe.reset();
         Phase::Refilling
     }
 
@@ -332,9 +337,16 @@ impl DelayLimit {
     fn measured(&mut self, rate: f64) {
         let least = self.round.least;
         if self.delayed.covers(PATIENCE) {
-            // A quarter of the allowance already holds the limit down. But the floor alone can queue for half of a small one.
-            let parts = if self.queued.is_some() && self.allowance <= self.base / 4 { 4 } else { 2 };
-            if least > self.base + self.allowance / parts {
+            let excused = if self.allowance > self.wide_path_allowance() {
+                // The floor alone queues for half of this one, and small senders add to that. A probe finds a longer path.
+                self.allowance
+            } else if self.queued.is_some() {
+                // That much already holds the limit down.
+                self.allowance / 4
+            } else {
+                self.allowance / 2
+            };
+            if least > self.base + excused {
                 self.base = least;
                 self.checks = CHECKS;
             }
@@ -348,6 +360,11 @@ impl DelayLimit {
             self.checks -= 1;
         }
         self.unchecked = Span::default();
+    }
+
+    /// The allowance of a path on which the floor makes no queue.
+    fn wide_path_allowance(&self) -> Duration {
+        ALLOWANCE_MIN.max(self.base / 4)
     }
 
     fn is_held_near_floor(&self) -> bool {
@@ -366,11 +383,16 @@ impl DelayLimit {
 
 impl Round {
     fn new(began: Instant, is_limited: bool) -> Self {
-        Self { began, delivered: 0, least: Duration::MAX, is_limited }
+        Self { began, delivered: 0, received: 0, least: Duration::MAX, is_limited }
+    }
+
+    /// A peer with a backlog sends more than the floor in a round, however little this end delivers.
+    fn peer_floods(&self) -> bool {
+        self.received > FLOOR_BYTES && self.received * PEER_FLOOD_PARTS > self.delivered
     }
 
     fn sample(&self, took: Duration) -> Sample {
-        Sample { took, delivered: self.delivered, round_trip: self.least }
+        Sample { took, delivered: self.delivered, received: self.received, round_trip: self.least }
     }
 }
 

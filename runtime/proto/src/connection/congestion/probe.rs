@@ -4,7 +4,8 @@
 //! has shown its capacity looks the same. A probe doubles the limit for a few rounds: on the narrow path the round trip
 //! follows, and on the longer one the rate does.
 //!
-//! There is no probe beside a flood from the peer. On a narrow path, the peer would give way to it, and not recover.
+//! Beside a flood from the peer, the delay may be the peer's queue, and the rate can then follow on a narrow path too. But it
+//! cannot rise far beyond the peer's. So it has to do that, or else follow a second doubling.
 
 use std::time::Duration;
 
@@ -16,10 +17,18 @@ pub(super) struct Probe {
     /// The rounds in a row in which a limit near the floor has seemed to make a queue, and those of the probe.
     before: Rounds,
     during: Rounds,
-    /// The round trip before the probe.
+    /// Whether the limit has been doubled a second time.
+    is_doubled_again: bool,
+    pause: Option<Pause>,
+}
+
+/// The time after a probe that has made a queue. The path is then narrow, but may be replaced by a long one.
+#[derive(Debug, Clone, Copy)]
+struct Pause {
+    /// The rounds that would have led to a probe.
+    waited: Span,
+    /// The round trip before that probe.
     round_trip: Duration,
-    /// Such rounds since the last probe, if that made a queue. The path is then narrow, but may be replaced unseen by a long one.
-    since_queue: Option<Span>,
 }
 
 /// What a probe has found.
@@ -27,6 +36,8 @@ pub(super) struct Probe {
 pub(super) enum Verdict {
     /// The path is narrow, or something else holds the rate down.
     NotLonger,
+    /// The rate has followed, but may only have taken what the peer's queue had left unused.
+    DoubleAgain,
     /// The path has this round trip without a queue.
     Longer(Duration),
 }
@@ -36,6 +47,8 @@ pub(super) enum Verdict {
 pub(super) struct Sample {
     pub(super) took: Duration,
     pub(super) delivered: u64,
+    /// The bytes that the peer has sent.
+    pub(super) received: u64,
     pub(super) round_trip: Duration,
 }
 
@@ -43,28 +56,40 @@ pub(super) struct Sample {
 struct Rounds {
     span: Span,
     delivered: u64,
+    received: u64,
+    /// The sum of their round trips.
+    round_trips: Duration,
 }
 
 impl Probe {
     /// Notes a round in which a limit near the floor has seemed to make a queue. Returns whether a probe begins.
     pub(super) fn begins_after(&mut self, round: Sample) -> bool {
-        if let Some(waited) = &mut self.since_queue {
-            waited.add(round.took, 1.0);
-            if !waited.covers(PAUSE_AFTER_QUEUE) {
-                return false;
-            }
-            self.since_queue = None;
+        self.before.add(round);
+        if let Some(pause) = &mut self.pause {
+            pause.waited.add(round.took, 1.0);
+        }
+        if !self.before.span.covers(PATIENCE) {
+            return false;
         }
 
-        self.before.add(round);
-        self.round_trip = round.round_trip;
-        self.before.span.covers(PATIENCE)
+        let round_trip = self.before.round_trip();
+        self.pause.take_if(|pause| pause.is_over(round_trip));
+        if self.pause.is_some() {
+            self.reset();
+        }
+        self.pause.is_none()
     }
 
-    /// Notes a round with twice the limit. Returns `None` while the probe goes on.
+    /// The limit during a probe, in place of `bytes`. Small senders may have had more than that in flight.
+    pub(super) fn limit(&self, bytes: u64) -> u64 {
+        let flight = bytes.max((self.before.delivered as f32 / self.before.span.rounds) as u64);
+        flight * if self.is_doubled_again { 4 } else { 2 }
+    }
+
+    /// Notes a round of the probe. Returns `None` while that goes on with the same limit.
     pub(super) fn judge(&mut self, round: Sample) -> Option<Verdict> {
-        if round.round_trip > self.round_trip * 5 / 4 {
-            self.since_queue = Some(Span::default());
+        if round.round_trip > self.before.round_trip() * 5 / 4 {
+            self.pause = Some(Pause { waited: Span::default(), round_trip: self.before.round_trip() });
             return Some(Verdict::NotLonger);
         }
 
@@ -72,13 +97,30 @@ impl Probe {
         if self.during.span.rounds < ROUNDS {
             return None;
         }
-        let has_followed = self.during.rate() > self.before.rate() * GAIN_MIN;
-        Some(if has_followed { Verdict::Longer(self.round_trip) } else { Verdict::NotLonger })
+
+        let (own, peer) = (self.before.rate(), self.before.peer_rate());
+        let during = std::mem::take(&mut self.during);
+        // The peer's rate counts only up to twice this end's: if it has recovered first and fills the path, no probe could exceed it.
+        if during.rate() > GAIN_MIN * peer.clamp(own, 2.0 * own) {
+            return Some(Verdict::Longer(during.round_trip().min(self.before.round_trip())));
+        }
+        if during.rate() > GAIN_MIN * own && !self.is_doubled_again {
+            self.is_doubled_again = true;
+            return Some(Verdict::DoubleAgain);
+        }
+        Some(Verdict::NotLonger)
     }
 
     /// Ends a probe, or the delay that would have led to one.
     pub(super) fn reset(&mut self) {
-        *self = Self { since_queue: self.since_queue, ..Self::default() };
+        *self = Self { pause: self.pause, ..Self::default() };
+    }
+}
+
+impl Pause {
+    fn is_over(self, round_trip: Duration) -> bool {
+        let ratio = round_trip.div_duration_f64(self.round_trip);
+        self.waited.covers(PAUSE_AFTER_QUEUE) || ratio.max(ratio.recip()) > OTHER_PATH_RATIO
     }
 }
 
@@ -86,6 +128,16 @@ impl Rounds {
     fn add(&mut self, round: Sample) {
         self.span.add(round.took, 1.0);
         self.delivered += round.delivered;
+        self.received += round.received;
+        self.round_trips += round.round_trip;
+    }
+
+    fn round_trip(self) -> Duration {
+        self.round_trips.div_f32(self.span.rounds)
+    }
+
+    fn peer_rate(self) -> f64 {
+        self.received as f64 / f64::from(self.span.seconds)
     }
 
     fn rate(self) -> f64 {
@@ -97,6 +149,8 @@ impl Rounds {
 const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
 /// On a narrow path, each probe delays small messages. With half this pause, that doubles their p99 over TCP at 1 Mbit/s.
 const PAUSE_AFTER_QUEUE: Span = Span { rounds: 2_000.0, seconds: 10.0 };
+/// A round trip that changes by this factor shows another path. Other traffic on a narrow one changes it by less.
+const OTHER_PATH_RATIO: f64 = 1.5;
 /// The length of a probe. With so little in flight, the rate of a single round can be off by half.
 const ROUNDS: f32 = 4.0;
 /// The rate has followed the limit if it grows by this factor. Whole messages keep it from following exactly.

@@ -65,6 +65,7 @@ impl Engine {
         self.run_peer_timers(now, host);
         self.close_remaining(now, host);
         self.close_lingering(now);
+        self.check_streams(now);
         for index in 0..self.connections.len() {
             let Some(connection) = self.connections[index].as_deref_mut() else { continue };
             let tail =
@@ -252,6 +253,7 @@ impl Engine {
         note(self.names_due);
         note(self.heartbeat_due);
         note(self.check_due);
+        note(self.streams_due);
         note(self.connections_due);
         note(self.shutdown_deadline);
         note(self.calls.next_deadline());

@@ -46,7 +46,7 @@ impl Engine {
             }
             // If the datagram buffer is full, the heartbeat is lost like any datagram.
             let _ = connection.quic.datagrams().send(datagram.clone(), true);
-            self.renew_stream(now, index);
+            self.watch_stream(now, index);
             self.mark_dirty(index);
         }
     }

@@ -44,6 +44,7 @@ mod send;
 mod shutdown;
 mod state;
 mod tcp;
+mod tcp_watch;
 mod windows;
 
 pub use self::config::{ClientTls, ConnectionInfo, Credentials, EngineConfig, NodeStats};

@@ -101,6 +101,8 @@ pub struct Engine {
     pub(super) shutdown_deadline: Option<Instant>,
     /// During shutdown: the TCP streams that may still hold a goodbye, and until when each stays open.
     pub(super) lingering: BTreeMap<Route, Instant>,
+    /// When a TCP stream that is falling behind is next checked between heartbeats.
+    pub(super) streams_due: Option<Instant>,
     /// When a transmit has left work for [`process`](Self::process).
     pub(super) process_due: Option<Instant>,
 }
@@ -205,6 +207,7 @@ impl Engine {
             shut_down: false,
             shutdown_deadline: None,
             lingering: BTreeMap::new(),
+            streams_due: None,
             process_due: None,
         }
     }

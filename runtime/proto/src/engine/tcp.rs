@@ -2,20 +2,19 @@
 //!
 //! - **A full stream holds its connection back.** Nothing is dropped, so QUIC does not repeat what TCP is about to deliver. The backlog
 //!   waits in the senders' queues, where heartbeats and small messages pass it.
-//! - **A connection outlives its stream.** The dialer opens another when that ends, or when a heartbeat is not acknowledged in
-//!   time. TCP doubles its pauses after a cut, and insists on old data when the path narrows; on a new stream, QUIC repeats the urgent
-//!   data first. To the acceptor, the dialer has [moved](super::path).
+//! - **A connection outlives its stream.** The dialer opens another when that ends or [falls behind](super::tcp_watch). To the
+//!   acceptor, the dialer has [moved](super::path).
 //! - **A stream outlives its goodbye.** The close frame waits behind all that TCP has not sent yet, and a kernel drops that as soon as
 //!   the peer sends anything to a closed socket. So at a shutdown the stream *lingers* until the peer answers with a close frame of
 //!   its own or ends the stream, for at most [`LINGER_MAX`].
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::connection::{Dial, PeerConnection, Phase, Side};
 use super::state::Engine;
+use super::tcp_watch::StreamWatch;
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::congestion::PathObserver;
 use crate::host::{ConnectError, Host};
@@ -28,29 +27,14 @@ pub(crate) struct TcpState {
     /// Whether the stream takes nothing for now.
     pub(super) is_blocked: bool,
     /// Whether the stream has ended or was reset, and no other has taken its place.
-    has_ended: bool,
+    pub(super) has_ended: bool,
     /// The stream that the socket keeps for this connection.
     kept: Option<Route>,
     /// When the dialer last asked for a stream.
-    asked_at: Instant,
+    pub(super) asked_at: Instant,
     /// When its present stream was opened.
-    opened_at: Option<Instant>,
-    path: Arc<PathObserver>,
-    awaited: Option<Awaited>,
-    /// Whether this stream has ever been in time. If a new one is late too, the peer or the path is, and another would not help.
-    was_timely: bool,
-    /// The bytes that were sent and received as of the last heartbeat.
-    carried_bytes: u64,
-}
-
-/// The first packet after an earlier heartbeat.
-#[derive(Debug)]
-struct Awaited {
-    packet: u64,
-    /// What is left of its time. Counted in heartbeats, so that a stall of this node does not use it up.
-    patience: Duration,
-    /// The bytes that had been carried one heartbeat before it.
-    carried_before: u64,
+    pub(super) opened_at: Option<Instant>,
+    pub(super) watch: StreamWatch,
 }
 
 impl TcpState {
@@ -62,33 +46,8 @@ impl TcpState {
             kept: opens.then_some(route),
             asked_at: now,
             opened_at: None,
-            path,
-            awaited: None,
-            was_timely: true,
-            carried_bytes: 0,
+            watch: StreamWatch::new(path),
         }
-    }
-
-    /// Counts a heartbeat. Returns whether the stream has fallen behind.
-    fn is_late(&mut self, heartbeat: Duration, rtt: Duration, carried_bytes: u64) -> bool {
-        let carried_before = std::mem::replace(&mut self.carried_bytes, carried_bytes);
-        if let Some(Awaited { packet, patience, .. }) = &mut self.awaited {
-            if self.path.acknowledged.load(Relaxed) <= *packet {
-                *patience = patience.saturating_sub(heartbeat);
-                return self.was_timely && patience.is_zero();
-            }
-            self.was_timely |= !patience.is_zero();
-        }
-
-        let packet = self.path.sent.load(Relaxed) + 1;
-        self.awaited = Some(Awaited { packet, patience: PATIENCE_MIN.max(4 * rtt), carried_before });
-        false
-    }
-
-    /// Whether the stream has much to deliver. One that waits for a lost segment carries nothing meanwhile, so the time before counts too.
-    fn is_busy(&self) -> bool {
-        let carried = self.awaited.as_ref().map_or(0, |awaited| self.carried_bytes - awaited.carried_before);
-        self.is_blocked || carried >= BUSY_BYTES
     }
 }
 
@@ -159,8 +118,7 @@ impl Engine {
         if connection.phase == Phase::Live {
             // The acceptor learns of the new stream only from a packet.
             connection.loss_probe.ping_now();
-            connection.tcp.awaited = None;
-            connection.tcp.was_timely = false;
+            connection.tcp.watch.start_anew();
             self.stats.tcp_reopened += 1;
         } else if connection.phase == Phase::Handshaking {
             // The first packet leaves only now.
@@ -194,36 +152,6 @@ impl Engine {
                 self.open_failed(now, index, error, Some("closed_by_peer"), host);
                 self.discard(index);
             }
-        }
-    }
-
-    /// At each heartbeat: asks for another stream if that of a dialled connection has ended or fallen behind.
-    pub(super) fn renew_stream(&mut self, now: Instant, index: ConnectionIndex) {
-        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
-        if connection.route.kind() != PathKind::Tcp || !connection.is_dialed() {
-            return;
-        }
-
-        let rtt = connection.quic.rtt();
-        let stats = connection.quic.stats();
-        let tcp = &mut connection.tcp;
-        let is_late =
-            tcp.is_late(self.limits.heartbeat_interval, rtt, stats.udp_tx.bytes + stats.udp_rx.bytes);
-
-        // A quiet stream stays until the next is open, in case it recovers. A busy one would crowd the next off the path.
-        if is_late && tcp.is_busy() && tcp.opened_at.take().is_some() {
-            tcp.is_blocked = true;
-            tcp.has_ended = true;
-            self.stream_commands.push_back((connection.route, StreamCommand::Reset));
-        }
-
-        // A stream that was never in time is slow if it carries something. Otherwise it may have met another cut.
-        let is_overdue = tcp.awaited.as_ref().is_some_and(|awaited| awaited.patience.is_zero());
-        let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + 2 * PATIENCE_MIN);
-        let wants_one = is_late || is_overdue && is_silent || tcp.opened_at.is_none();
-        if wants_one && now >= connection.tcp.asked_at + rtt + rtt / 4 {
-            connection.tcp.asked_at = now;
-            self.stream_commands.push_back((connection.route, StreamCommand::Open));
         }
     }
 
@@ -286,7 +214,3 @@ impl Engine {
 
 /// Several round trips of a long path. With the default `leave_timeout`, a silent peer still delays a shutdown by less than a second.
 const LINGER_MAX: Duration = Duration::from_millis(800);
-/// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
-const PATIENCE_MIN: Duration = Duration::from_millis(500);
-/// More than heartbeats and probes make while a packet is awaited.
-const BUSY_BYTES: u64 = 16_000;

@@ -1,0 +1,189 @@
+//! Replaces the TCP stream of a dialled connection when a heartbeat is not acknowledged in time.
+//!
+//! TCP doubles its pauses after a cut, and insists on old data when the path narrows. On a new stream, QUIC repeats the urgent data
+//! first. A lease leaves about two seconds for all of that, so a busy stream is also checked between heartbeats.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use super::connection::Phase;
+use super::state::Engine;
+use super::tcp::TcpState;
+use crate::cluster::health::STALL;
+use crate::cluster::peers::ConnectionIndex;
+use crate::connection::congestion::PathObserver;
+use crate::route::{PathKind, StreamCommand};
+
+/// How well the stream of a connection keeps up.
+#[derive(Debug)]
+pub(super) struct StreamWatch {
+    path: Arc<PathObserver>,
+    awaited: Option<Awaited>,
+    /// Whether this stream has ever been in time. If a new one is late too, the peer or the path is, and another would not help.
+    was_timely: bool,
+    /// The bytes that were sent and received as of the last heartbeat.
+    carried_bytes: u64,
+    /// The round trip when the packet before `awaited` was sent.
+    earlier_rtt: Duration,
+    /// When the dialer last reset a busy stream.
+    reset_at: Option<Instant>,
+    /// When to look at the stream again, if that cannot wait for the next heartbeat.
+    check_at: Option<Instant>,
+}
+
+/// The first packet after an earlier heartbeat.
+#[derive(Debug)]
+struct Awaited {
+    packet: u64,
+    /// What is left of its time. Counted in heartbeats, so that a stall of this node does not use it up.
+    patience: Duration,
+    /// The round trip before the stream began to fall behind.
+    rtt: Duration,
+    /// The bytes that had been carried one heartbeat before it.
+    carried_before: u64,
+}
+
+impl StreamWatch {
+    pub(super) fn new(path: Arc<PathObserver>) -> Self {
+        Self {
+            path,
+            awaited: None,
+            was_timely: true,
+            carried_bytes: 0,
+            earlier_rtt: Duration::MAX,
+            reset_at: None,
+            check_at: None,
+        }
+    }
+
+    /// Notes that another stream has taken the place of the last.
+    pub(super) fn start_anew(&mut self) {
+        self.awaited = None;
+        self.check_at = None;
+        self.was_timely = false;
+    }
+
+    /// Counts a heartbeat against the awaited packet. If that has arrived, awaits the packet of this heartbeat.
+    fn count_heartbeat(&mut self, now: Instant, heartbeat: Duration, rtt: Duration, carried_bytes: u64) {
+        let carried_before = std::mem::replace(&mut self.carried_bytes, carried_bytes);
+        if let Some(Awaited { packet, patience, .. }) = &mut self.awaited {
+            if self.path.acknowledged.load(Relaxed) <= *packet {
+                *patience = patience.saturating_sub(heartbeat);
+                return;
+            }
+            let is_repeating = self.reset_at.is_some_and(|at| now < at + REPEATS_TAKE);
+            self.was_timely |= !patience.is_zero() && !is_repeating;
+        }
+
+        // The backlog of a path that has just narrowed lengthens the round trip, and must not excuse itself with that.
+        let rtt = rtt.min(std::mem::replace(&mut self.earlier_rtt, rtt));
+        let packet = self.path.sent.load(Relaxed) + 1;
+        self.awaited = Some(Awaited { packet, patience: PATIENCE_MIN.max(4 * rtt), rtt, carried_before });
+    }
+
+    /// Whether the awaited packet has used up its time.
+    fn is_overdue(&self) -> bool {
+        self.awaited.as_ref().is_some_and(|awaited| awaited.patience.is_zero())
+    }
+
+    /// Whether the stream has carried much. One that waits for a lost segment carries nothing, so the time before counts too.
+    fn has_carried_much(&self) -> bool {
+        let carried = self.awaited.as_ref().map_or(0, |awaited| self.carried_bytes - awaited.carried_before);
+        carried >= BUSY_BYTES
+    }
+}
+
+impl TcpState {
+    /// Whether the stream has much to deliver.
+    fn is_busy(&self) -> bool {
+        self.is_blocked || self.watch.has_carried_much()
+    }
+}
+
+impl Engine {
+    /// At each heartbeat: sees whether the stream of a dialled connection keeps up.
+    pub(super) fn watch_stream(&mut self, now: Instant, index: ConnectionIndex) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        if connection.route.kind() != PathKind::Tcp || !connection.is_dialed() {
+            return;
+        }
+
+        let stats = connection.quic.stats();
+        let carried_bytes = stats.udp_tx.bytes + stats.udp_rx.bytes;
+        let heartbeat = self.limits.heartbeat_interval;
+        let tcp = &mut connection.tcp;
+        tcp.watch.count_heartbeat(now, heartbeat, connection.quic.rtt(), carried_bytes);
+
+        let left = tcp.watch.awaited.as_ref().map_or(Duration::ZERO, |awaited| awaited.patience);
+        if tcp.is_busy() && !left.is_zero() && left < heartbeat {
+            tcp.watch.check_at = Some(now + left);
+        }
+        self.renew_stream(now, index);
+    }
+
+    /// Looks at the streams that cannot wait for the next heartbeat.
+    pub(super) fn check_streams(&mut self, now: Instant) {
+        if self.streams_due.take_if(|due| *due <= now).is_none() {
+            return;
+        }
+
+        for index in 0..self.connections.len() as ConnectionIndex {
+            let Some(connection) = self.connections[index as usize].as_deref_mut() else { continue };
+            let watch = &mut connection.tcp.watch;
+            let Some(check_at) = watch.check_at.take_if(|at| *at <= now) else {
+                self.streams_due = self.streams_due.into_iter().chain(watch.check_at).min();
+                continue;
+            };
+
+            // After a stall of this node, the acknowledgement may wait in the socket.
+            if connection.phase == Phase::Live
+                && now < check_at + STALL
+                && let Some(awaited) = &mut watch.awaited
+                && watch.path.acknowledged.load(Relaxed) <= awaited.packet
+            {
+                awaited.patience = Duration::ZERO;
+                self.renew_stream(now, index);
+            }
+        }
+    }
+
+    /// Asks for another stream if the present one has ended or fallen behind.
+    fn renew_stream(&mut self, now: Instant, index: ConnectionIndex) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        let tcp = &mut connection.tcp;
+        let is_late = tcp.watch.was_timely && tcp.watch.is_overdue();
+        let rtt = tcp.watch.awaited.as_ref().map_or(connection.quic.rtt(), |awaited| awaited.rtt);
+        let connect_time = rtt + rtt / 4;
+
+        // A quiet stream stays until the next is open, in case it recovers. A busy one would crowd the next off the path.
+        if is_late && tcp.is_busy() && tcp.opened_at.take().is_some() {
+            tcp.is_blocked = true;
+            tcp.has_ended = true;
+            tcp.watch.reset_at = Some(now);
+            self.stream_commands.push_back((connection.route, StreamCommand::Reset));
+        }
+        // What it has sent may still fill the queue of the path, which then drops the first attempts. TCP would wait a second.
+        if tcp.opened_at.is_none() && tcp.watch.reset_at.is_some_and(|at| now < at + PATIENCE_MIN) {
+            tcp.watch.check_at = Some(now + connect_time.max(ATTEMPT_GAP_MIN));
+        }
+        self.streams_due = self.streams_due.into_iter().chain(tcp.watch.check_at).min();
+
+        // A stream that was never in time is slow if it carries something. Otherwise it may have met another cut.
+        let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + 2 * PATIENCE_MIN);
+        let wants_one = is_late || tcp.watch.is_overdue() && is_silent || tcp.opened_at.is_none();
+        if wants_one && now >= tcp.asked_at + connect_time {
+            tcp.asked_at = now;
+            self.stream_commands.push_back((connection.route, StreamCommand::Open));
+        }
+    }
+}
+
+/// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
+const PATIENCE_MIN: Duration = Duration::from_millis(500);
+/// The least time between attempts after a reset. On a short path, the queue takes far longer to drain than a round trip.
+const ATTEMPT_GAP_MIN: Duration = Duration::from_millis(100);
+/// After a reset, QUIC repeats all that was in flight, which makes the next stream late too. Another reset would only add its pause.
+const REPEATS_TAKE: Duration = Duration::from_secs(5);
+/// More than heartbeats and probes make while a packet is awaited.
+const BUSY_BYTES: u64 = 16_000;

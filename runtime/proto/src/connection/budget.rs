@@ -27,6 +27,8 @@ pub struct SendBudget {
     reserve: Mutex<Reserve>,
     /// What `reserve` has lent, readable without its lock. These bytes do not count towards the marks.
     lent: AtomicUsize,
+    /// [`Reserve::is_onset`], readable without its lock.
+    is_onset: AtomicBool,
     peer_features: OnceLock<Features>,
 }
 
@@ -40,6 +42,7 @@ impl SendBudget {
             low,
             reserve: Mutex::new(Reserve::new(if planted!(OneWatermark) { 0 } else { high })),
             lent: AtomicUsize::new(0),
+            is_onset: AtomicBool::new(false),
             peer_features: OnceLock::new(),
         }
     }
@@ -110,7 +113,7 @@ impl SendBudget {
 
         let mut reserve = self.reserve();
         reserve.resume_in_open_queue(refusal);
-        self.lent.store(reserve.lent(), Ordering::SeqCst);
+        self.publish(&reserve);
         true
     }
 
@@ -139,6 +142,11 @@ impl SendBudget {
             self.answers.fetch_sub(answers.min(bytes), Ordering::Relaxed);
         }
         self.queued.fetch_sub(bytes, Ordering::SeqCst);
+        if self.is_onset.load(Ordering::Relaxed) {
+            let mut reserve = self.reserve();
+            reserve.written(bytes);
+            self.publish(&reserve);
+        }
 
         self.waited_for.load(Ordering::SeqCst)
             && self.shared_bytes() < self.low
@@ -157,7 +165,7 @@ impl SendBudget {
     pub(crate) fn repay(&self, flow: Flow, bytes: usize) -> bool {
         let mut reserve = self.reserve();
         reserve.repay(flow, bytes);
-        self.lent.store(reserve.lent(), Ordering::SeqCst);
+        self.publish(&reserve);
         drop(reserve);
 
         self.waited_for.load(Ordering::SeqCst)
@@ -185,13 +193,18 @@ impl SendBudget {
     fn lend(&self, flow: Flow, len: usize) -> bool {
         let mut reserve = self.reserve();
         let is_lent = reserve.lend(flow, len);
-        self.lent.store(reserve.lent(), Ordering::SeqCst);
+        self.publish(&reserve);
         is_lent
     }
 
     /// The queued bytes that count towards the marks.
     pub(crate) fn shared_bytes(&self) -> usize {
         self.queued.load(Ordering::SeqCst).saturating_sub(self.lent.load(Ordering::SeqCst))
+    }
+
+    fn publish(&self, reserve: &Reserve) {
+        self.lent.store(reserve.lent(), Ordering::SeqCst);
+        self.is_onset.store(reserve.is_onset(), Ordering::Relaxed);
     }
 
     /// No panic can leave the reserve half changed.

@@ -21,6 +21,8 @@ pub(super) struct Reserve {
     lent: usize,
     /// The sum of [`Holding::further`].
     further: usize,
+    /// While floods begin: the bytes that must still be written before they count as begun.
+    onset_bytes: usize,
     held: FxHashMap<Flow, Holding>,
     /// Flows with a loan that the engine does not know of yet.
     borrowers: Vec<Flow>,
@@ -88,12 +90,30 @@ impl Refusal {
 
 impl Reserve {
     pub(super) fn new(total: usize) -> Self {
-        Self { total, lent: 0, further: 0, held: FxHashMap::default(), borrowers: Vec::new(), resumed: None }
+        Self {
+            total,
+            lent: 0,
+            further: 0,
+            onset_bytes: 0,
+            held: FxHashMap::default(),
+            borrowers: Vec::new(),
+            resumed: None,
+        }
     }
 
     /// The bytes that all flows hold.
     pub(super) fn lent(&self) -> usize {
         self.lent
+    }
+
+    /// Whether a sender has just been refused for the first time. More flooding senders are probably about to look small.
+    pub(super) fn is_onset(&self) -> bool {
+        self.onset_bytes > 0
+    }
+
+    /// Counts written bytes towards the end of an onset.
+    pub(super) fn written(&mut self, bytes: usize) {
+        self.onset_bytes = self.onset_bytes.saturating_sub(bytes);
     }
 
     /// Whether `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
@@ -136,7 +156,12 @@ impl Reserve {
     /// Takes room for a body of `len` bytes, if there is any for `flow`.
     pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
         if !self.has_room(flow, len, 0) {
-            self.held.entry(flow).and_modify(|holding| holding.wants_more = true);
+            if let Some(holding) = self.held.get_mut(&flow) {
+                if !holding.wants_more && !holding.has_waited {
+                    self.onset_bytes = ONSET_BYTES;
+                }
+                holding.wants_more = true;
+            }
             return false;
         }
 
@@ -208,7 +233,9 @@ impl Reserve {
         let room = match claim {
             Claim::First => free,
             Claim::FirstWaiting => free.saturating_sub(quarter),
-            Claim::Further => free.min(quarter.saturating_sub(self.further)),
+            // A crowd of flooding senders uses up whatever it is offered. The second quarter is for those who come later.
+            Claim::Further if self.is_onset() => free.min(quarter.saturating_sub(self.further)),
+            Claim::Further => free.min((2 * quarter).saturating_sub(self.further)),
             Claim::Backlog => return false,
         };
         // A crowd of senders always leaves room for those that need less.
@@ -233,6 +260,8 @@ fn cost(len: usize) -> usize {
 
 /// By default 512 KiB, which 100 senders of 4 KiB can use at once. It limits floods only when they hold three quarters of the total.
 const HEADROOM_DIVISOR: usize = 8;
+/// A tenth of a second at 10 Mbit/s, the narrowest path for which small round trips have a bound.
+const ONSET_BYTES: usize = 128 * 1024;
 const PARTS: usize = 64;
 /// Enough for several turns, so that a flow does not run empty before its sender is woken.
 const PART_BYTES_MIN: usize = 16 * 1024;
@@ -283,6 +312,16 @@ mod tests {
             while reserve.lend(flow, 64) {}
         }
         assert!(reserve.lend(Flow::Ordered(0), 4_096));
+    }
+
+    #[test]
+    fn a_crowd_leaves_room_for_further_messages_once_it_has_begun() {
+        let mut reserve = Reserve::new(TOTAL);
+        for flow in (1..1_000).map(Flow::Ordered) {
+            while reserve.lend(flow, 64) {}
+        }
+        reserve.written(ONSET_BYTES);
+        assert!((0..16).all(|_| reserve.lend(Flow::Ordered(0), 64)));
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl Engine {
         self.run_peer_timers(now, host);
         self.close_remaining(now, host);
         self.close_lingering(now);
-        self.check_streams(now);
+        self.retry_streams(now);
         for index in 0..self.connections.len() {
             let Some(connection) = self.connections[index].as_deref_mut() else { continue };
             let tail =

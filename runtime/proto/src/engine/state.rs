@@ -101,7 +101,7 @@ pub struct Engine {
     pub(super) shutdown_deadline: Option<Instant>,
     /// During shutdown: the TCP streams that may still hold a goodbye, and until when each stays open.
     pub(super) lingering: BTreeMap<Route, Instant>,
-    /// When a TCP stream that is falling behind is next checked between heartbeats.
+    /// When the next attempt at a TCP stream is repeated between heartbeats.
     pub(super) streams_due: Option<Instant>,
     /// When a transmit has left work for [`process`](Self::process).
     pub(super) process_due: Option<Instant>,

@@ -1,7 +1,8 @@
 //! Replaces the TCP stream of a dialled connection when a heartbeat is not acknowledged in time.
 //!
 //! TCP doubles its pauses after a cut, and insists on old data when the path narrows. On a new stream, QUIC repeats the urgent data
-//! first. A lease leaves about two seconds for all of that, so a busy stream is also checked between heartbeats.
+//! first. A lease leaves about two seconds for that. But a path that has only become longer should keep its stream, because the
+//! next one would take too long to open.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +11,6 @@ use std::time::{Duration, Instant};
 use super::connection::Phase;
 use super::state::Engine;
 use super::tcp::TcpState;
-use crate::cluster::health::STALL;
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::congestion::PathObserver;
 use crate::route::{PathKind, StreamCommand};
@@ -26,10 +26,17 @@ pub(super) struct StreamWatch {
     carried_bytes: u64,
     /// The round trip when the packet before `awaited` was sent.
     earlier_rtt: Duration,
-    /// When the dialer last reset a busy stream.
-    reset_at: Option<Instant>,
-    /// When to look at the stream again, if that cannot wait for the next heartbeat.
-    check_at: Option<Instant>,
+    reset: Option<Reset>,
+    /// When to repeat the attempt at the next stream, if that cannot wait for a heartbeat.
+    retry_at: Option<Instant>,
+}
+
+/// The last reset of a busy stream.
+#[derive(Debug, Clone, Copy)]
+struct Reset {
+    at: Instant,
+    /// The round trip before that stream began to fall behind.
+    rtt: Duration,
 }
 
 /// The first packet after an earlier heartbeat.
@@ -52,15 +59,15 @@ impl StreamWatch {
             was_timely: true,
             carried_bytes: 0,
             earlier_rtt: Duration::MAX,
-            reset_at: None,
-            check_at: None,
+            reset: None,
+            retry_at: None,
         }
     }
 
     /// Notes that another stream has taken the place of the last.
     pub(super) fn start_anew(&mut self) {
         self.awaited = None;
-        self.check_at = None;
+        self.retry_at = None;
         self.was_timely = false;
     }
 
@@ -72,14 +79,15 @@ impl StreamWatch {
                 *patience = patience.saturating_sub(heartbeat);
                 return;
             }
-            let is_repeating = self.reset_at.is_some_and(|at| now < at + REPEATS_TAKE);
+            let is_repeating = self.reset.is_some_and(|reset| reset.is_repeating(now, rtt));
             self.was_timely |= !patience.is_zero() && !is_repeating;
         }
 
-        // The backlog of a path that has just narrowed lengthens the round trip, and must not excuse itself with that.
-        let rtt = rtt.min(std::mem::replace(&mut self.earlier_rtt, rtt));
+        // The backlog of a path that has just narrowed lengthens the round trip, and must not excuse itself with all of that.
+        let calm_rtt = rtt.min(std::mem::replace(&mut self.earlier_rtt, rtt));
+        let patience = PATIENCE_MIN.max(4 * calm_rtt).max(3 * rtt);
         let packet = self.path.sent.load(Relaxed) + 1;
-        self.awaited = Some(Awaited { packet, patience: PATIENCE_MIN.max(4 * rtt), rtt, carried_before });
+        self.awaited = Some(Awaited { packet, patience, rtt: calm_rtt, carried_before });
     }
 
     /// Whether the awaited packet has used up its time.
@@ -91,6 +99,14 @@ impl StreamWatch {
     fn has_carried_much(&self) -> bool {
         let carried = self.awaited.as_ref().map_or(0, |awaited| self.carried_bytes - awaited.carried_before);
         carried >= BUSY_BYTES
+    }
+}
+
+impl Reset {
+    /// Whether QUIC may still be repeating all that was in flight, on a path that has narrowed. That makes the next stream late
+    /// too, and another reset would only add its pause.
+    fn is_repeating(self, now: Instant, rtt: Duration) -> bool {
+        now < self.at + REPEATS_TAKE && rtt > self.rtt + REPEATS_DELAY
     }
 }
 
@@ -112,18 +128,12 @@ impl Engine {
         let stats = connection.quic.stats();
         let carried_bytes = stats.udp_tx.bytes + stats.udp_rx.bytes;
         let heartbeat = self.limits.heartbeat_interval;
-        let tcp = &mut connection.tcp;
-        tcp.watch.count_heartbeat(now, heartbeat, connection.quic.rtt(), carried_bytes);
-
-        let left = tcp.watch.awaited.as_ref().map_or(Duration::ZERO, |awaited| awaited.patience);
-        if tcp.is_busy() && !left.is_zero() && left < heartbeat {
-            tcp.watch.check_at = Some(now + left);
-        }
+        connection.tcp.watch.count_heartbeat(now, heartbeat, connection.quic.rtt(), carried_bytes);
         self.renew_stream(now, index);
     }
 
-    /// Looks at the streams that cannot wait for the next heartbeat.
-    pub(super) fn check_streams(&mut self, now: Instant) {
+    /// Repeats the attempts at a stream that cannot wait for the next heartbeat.
+    pub(super) fn retry_streams(&mut self, now: Instant) {
         if self.streams_due.take_if(|due| *due <= now).is_none() {
             return;
         }
@@ -131,18 +141,9 @@ impl Engine {
         for index in 0..self.connections.len() as ConnectionIndex {
             let Some(connection) = self.connections[index as usize].as_deref_mut() else { continue };
             let watch = &mut connection.tcp.watch;
-            let Some(check_at) = watch.check_at.take_if(|at| *at <= now) else {
-                self.streams_due = self.streams_due.into_iter().chain(watch.check_at).min();
-                continue;
-            };
-
-            // After a stall of this node, the acknowledgement may wait in the socket.
-            if connection.phase == Phase::Live
-                && now < check_at + STALL
-                && let Some(awaited) = &mut watch.awaited
-                && watch.path.acknowledged.load(Relaxed) <= awaited.packet
-            {
-                awaited.patience = Duration::ZERO;
+            let is_due = watch.retry_at.take_if(|at| *at <= now).is_some();
+            self.streams_due = self.streams_due.into_iter().chain(watch.retry_at).min();
+            if is_due && connection.phase == Phase::Live {
                 self.renew_stream(now, index);
             }
         }
@@ -160,14 +161,14 @@ impl Engine {
         if is_late && tcp.is_busy() && tcp.opened_at.take().is_some() {
             tcp.is_blocked = true;
             tcp.has_ended = true;
-            tcp.watch.reset_at = Some(now);
+            tcp.watch.reset = Some(Reset { at: now, rtt });
             self.stream_commands.push_back((connection.route, StreamCommand::Reset));
         }
         // What it has sent may still fill the queue of the path, which then drops the first attempts. TCP would wait a second.
-        if tcp.opened_at.is_none() && tcp.watch.reset_at.is_some_and(|at| now < at + PATIENCE_MIN) {
-            tcp.watch.check_at = Some(now + connect_time.max(ATTEMPT_GAP_MIN));
+        if tcp.opened_at.is_none() && tcp.watch.reset.is_some_and(|reset| now < reset.at + PATIENCE_MIN) {
+            let retry_at = *tcp.watch.retry_at.insert(now + connect_time.max(ATTEMPT_GAP_MIN));
+            self.streams_due = self.streams_due.into_iter().chain([retry_at]).min();
         }
-        self.streams_due = self.streams_due.into_iter().chain(tcp.watch.check_at).min();
 
         // A stream that was never in time is slow if it carries something. Otherwise it may have met another cut.
         let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + 2 * PATIENCE_MIN);
@@ -183,7 +184,9 @@ impl Engine {
 const PATIENCE_MIN: Duration = Duration::from_millis(500);
 /// The least time between attempts after a reset. On a short path, the queue takes far longer to drain than a round trip.
 const ATTEMPT_GAP_MIN: Duration = Duration::from_millis(100);
-/// After a reset, QUIC repeats all that was in flight, which makes the next stream late too. Another reset would only add its pause.
+/// The longest time for which repeats excuse a late stream. Half a minute saves no more leases in simulation.
 const REPEATS_TAKE: Duration = Duration::from_secs(5);
+/// What repeats add to the round trip at least. A large datagram alone takes longer at 1 Mbit/s.
+const REPEATS_DELAY: Duration = Duration::from_millis(80);
 /// More than heartbeats and probes make while a packet is awaited.
 const BUSY_BYTES: u64 = 16_000;

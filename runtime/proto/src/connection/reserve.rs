@@ -23,6 +23,8 @@ pub(super) struct Reserve {
     further: usize,
     /// While floods begin: the bytes that must still be written before they count as begun.
     onset_bytes: usize,
+    /// The most that `further` may reach until then.
+    onset_further_max: usize,
     held: FxHashMap<Flow, Holding>,
     /// Flows with a loan that the engine does not know of yet.
     borrowers: Vec<Flow>,
@@ -95,6 +97,7 @@ impl Reserve {
             lent: 0,
             further: 0,
             onset_bytes: 0,
+            onset_further_max: 0,
             held: FxHashMap::default(),
             borrowers: Vec::new(),
             resumed: None,
@@ -156,11 +159,11 @@ impl Reserve {
     /// Takes room for a body of `len` bytes, if there is any for `flow`.
     pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
         if !self.has_room(flow, len, 0) {
-            if let Some(holding) = self.held.get_mut(&flow) {
-                if !holding.wants_more && !holding.has_waited {
-                    self.onset_bytes = ONSET_BYTES;
-                }
-                holding.wants_more = true;
+            if let Some(holding) = self.held.get_mut(&flow)
+                && !std::mem::replace(&mut holding.wants_more, true)
+                && !holding.has_waited
+            {
+                self.note_onset();
             }
             return false;
         }
@@ -204,6 +207,20 @@ impl Reserve {
         }
     }
 
+    /// A crowd of flooding senders uses up whatever it is offered. So it gets half of what is left for further messages, and
+    /// the rest stays for senders that come later.
+    fn note_onset(&mut self) {
+        if !self.is_onset() {
+            self.onset_further_max = self.further.midpoint(self.further_max());
+        }
+        self.onset_bytes = ONSET_BYTES;
+    }
+
+    /// The most that `further` may reach now.
+    fn further_max(&self) -> usize {
+        if self.is_onset() { self.onset_further_max } else { self.total / HEADROOM_DIVISOR / 2 }
+    }
+
     fn claim(&self, flow: Flow, len: usize) -> Claim {
         match self.held.get(&flow) {
             _ if self.held_by(flow).saturating_add(cost(len)) > SMALL_FLOW_BYTES_MAX => Claim::Backlog,
@@ -233,9 +250,7 @@ impl Reserve {
         let room = match claim {
             Claim::First => free,
             Claim::FirstWaiting => free.saturating_sub(quarter),
-            // A crowd of flooding senders uses up whatever it is offered. The second quarter is for those who come later.
-            Claim::Further if self.is_onset() => free.min(quarter.saturating_sub(self.further)),
-            Claim::Further => free.min((2 * quarter).saturating_sub(self.further)),
+            Claim::Further => free.min(self.further_max().saturating_sub(self.further)),
             Claim::Backlog => return false,
         };
         // A crowd of senders always leaves room for those that need less.
@@ -322,6 +337,9 @@ mod tests {
         }
         reserve.written(ONSET_BYTES);
         assert!((0..16).all(|_| reserve.lend(Flow::Ordered(0), 64)));
+
+        while reserve.lend(Flow::Ordered(1_000), 64) {}
+        assert!(reserve.lend(Flow::Ordered(0), 64), "also when one more sender begins to flood");
     }
 
     #[test]

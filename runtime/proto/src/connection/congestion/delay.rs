@@ -286,13 +286,17 @@ impl DelayLimit {
 
     /// Notes a steady round, and returns whether a probe begins.
     fn begins_probe(&mut self, took: Duration) -> bool {
-        // Such a queue would count as long, if the allowance did not excuse the floor.
-        let is_delayed = self.round.least.saturating_sub(self.base) > self.wide_path_allowance() * 3 / 2;
-        if is_delayed && self.is_held_near_floor() {
+        if self.needs_probe() {
             return self.probe.begins_after(self.round.sample(took));
         }
         self.probe.reset();
         false
+    }
+
+    /// Whether this round, near the floor, has had a queue that would count as long if the allowance did not excuse the floor.
+    fn needs_probe(&self) -> bool {
+        let queue = self.round.least.saturating_sub(self.base);
+        queue > self.wide_path_allowance() * 3 / 2 && self.is_held_near_floor()
     }
 
     /// Handles the end of a round of a probe. Returns the next phase.
@@ -337,10 +341,10 @@ impl DelayLimit {
     fn measured(&mut self, rate: f64) {
         let least = self.round.least;
         if self.delayed.covers(PATIENCE) {
-            let excused = if self.allowance > self.wide_path_allowance() {
+            let excused = if self.allowance > self.wide_path_allowance() && self.needs_probe() {
                 // The floor alone queues for half of this one, and small senders add to that. A probe finds a longer path.
                 self.allowance
-            } else if self.queued.is_some() {
+            } else if self.queued.is_some() && self.allowance <= self.base / 4 {
                 // That much already holds the limit down.
                 self.allowance / 4
             } else {

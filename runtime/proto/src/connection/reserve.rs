@@ -207,7 +207,7 @@ impl Reserve {
         }
     }
 
-    /// A crowd of flooding senders uses up whatever it is offered. So it gets half of what is left for further messages, and
+    /// A crowd of flooding senders takes all the room that it can. So it gets half of what is left for further messages, and
     /// the rest stays for senders that come later.
     fn note_onset(&mut self) {
         if !self.is_onset() {

@@ -98,7 +98,8 @@ impl Probe {
             return None;
         }
 
-        let (own, peer) = (self.before.rate(), self.before.peer_rate());
+        let own = self.before.rate();
+        let peer = self.before.peer_rate();
         let during = std::mem::take(&mut self.during);
         // The peer's rate counts only up to twice this end's: if it has recovered first and fills the path, no probe could exceed it.
         if during.rate() > GAIN_MIN * peer.clamp(own, 2.0 * own) {

@@ -94,7 +94,7 @@ impl From<Tcp> for TcpMode {
     }
 }
 
-/// The limits that a file can set for a node, in bytes. Each replaces the one of [`Limits`] with its name.
+/// The limits that a file can set for a node. Each replaces the one of [`Limits`] with its name.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeLimits {
@@ -104,6 +104,8 @@ pub struct NodeLimits {
     pub queue_bytes_high: Option<u64>,
     /// The receive window of a stream. The windows of a connection are eight times as large.
     pub stream_window_bytes: Option<u64>,
+    /// How long a confirmed name is valid without renewal.
+    pub lease: Option<Duration>,
 }
 
 impl NodeLimits {
@@ -123,6 +125,7 @@ impl NodeLimits {
             limits.connection_window_bytes = 8 * bytes as u32;
             limits.send_window_bytes = 8 * bytes;
         }
+        limits.lease = self.lease.unwrap_or(limits.lease);
         limits
     }
 }

@@ -157,6 +157,10 @@ fn limits(f: &Fields<'_>) -> NodeLimits {
         message_bytes_max: bytes("message_bytes_max"),
         queue_bytes_high: bytes("queue_bytes_high"),
         stream_window_bytes: bytes("stream_window_bytes"),
+        lease: f
+            .time("lease")
+            .about("How long a confirmed name is valid without renewal; the same on all nodes.")
+            .optional(),
     }
 }
 

@@ -184,7 +184,7 @@ pub enum StreamCommand {
     /// Connect. Of the attempts that are under way, keep only the first, because the path may just be slow. If the route has a stream,
     /// use that until an attempt has connected, and then reset it.
     Open,
-    /// The accepted stream belongs to an authenticated peer: the limits on strangers end for it.
+    /// The route's stream serves an authenticated peer: end the limits on strangers for it, and give up the attempts to replace it.
     Keep,
     /// Close the stream, and forget the route.
     Close,

@@ -2,7 +2,8 @@
 //!
 //! TCP doubles its pauses after a cut, and insists on old data when the path narrows. On a new stream, QUIC repeats the urgent data
 //! first. A lease leaves about two seconds for that. But a path that has only become longer should keep its stream, because the
-//! next one would take too long to open.
+//! next one would take too long to open. At first, the two look alike. So a stream with little in flight, which cannot block a
+//! narrow path for long, gets more time while the next one is being opened.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,6 +25,8 @@ pub(super) struct StreamWatch {
     was_timely: bool,
     /// The bytes that were sent and received as of the last heartbeat.
     carried_bytes: u64,
+    /// Their rate in the interval before that heartbeat, in bytes per second.
+    earlier_rate: f64,
     /// The round trip when the packet before `awaited` was sent.
     earlier_rtt: Duration,
     reset: Option<Reset>,
@@ -45,6 +48,8 @@ struct Awaited {
     packet: u64,
     /// What is left of its time. Counted in heartbeats, so that a stall of this node does not use it up.
     patience: Duration,
+    /// What is left of the time after that, until a busy stream is reset.
+    grace: Duration,
     /// The round trip before the stream began to fall behind.
     rtt: Duration,
     /// The bytes that had been carried one heartbeat before it.
@@ -58,6 +63,7 @@ impl StreamWatch {
             awaited: None,
             was_timely: true,
             carried_bytes: 0,
+            earlier_rate: 0.0,
             earlier_rtt: Duration::MAX,
             reset: None,
             retry_at: None,
@@ -74,9 +80,15 @@ impl StreamWatch {
     /// Counts a heartbeat against the awaited packet. If that has arrived, awaits the packet of this heartbeat.
     fn count_heartbeat(&mut self, now: Instant, heartbeat: Duration, rtt: Duration, carried_bytes: u64) {
         let carried_before = std::mem::replace(&mut self.carried_bytes, carried_bytes);
-        if let Some(Awaited { packet, patience, .. }) = &mut self.awaited {
-            if self.path.acknowledged.load(Relaxed) <= *packet {
-                *patience = patience.saturating_sub(heartbeat);
+        let last_rate = (carried_bytes - carried_before) as f64 / heartbeat.as_secs_f64();
+        // The path may have narrowed during the last interval.
+        let rate = last_rate.max(std::mem::replace(&mut self.earlier_rate, last_rate));
+
+        let has_arrived = self.has_arrived();
+        if let Some(Awaited { patience, grace, .. }) = &mut self.awaited {
+            if !has_arrived {
+                let left = if patience.is_zero() { grace } else { patience };
+                *left = left.saturating_sub(heartbeat);
                 return;
             }
             let is_repeating = self.reset.is_some_and(|reset| reset.is_repeating(now, rtt));
@@ -86,13 +98,25 @@ impl StreamWatch {
         // The backlog of a path that has just narrowed lengthens the round trip, and must not excuse itself with all of that.
         let calm_rtt = rtt.min(std::mem::replace(&mut self.earlier_rtt, rtt));
         let patience = PATIENCE_MIN.max(4 * calm_rtt).max(3 * rtt);
+        let flight_bytes = rate * calm_rtt.as_secs_f64();
+        let grace = if flight_bytes < SMALL_FLIGHT_BYTES { GRACE } else { Duration::ZERO };
         let packet = self.path.sent.load(Relaxed) + 1;
-        self.awaited = Some(Awaited { packet, patience, rtt: calm_rtt, carried_before });
+        self.awaited = Some(Awaited { packet, patience, grace, rtt: calm_rtt, carried_before });
     }
 
     /// Whether the awaited packet has used up its time.
     fn is_overdue(&self) -> bool {
         self.awaited.as_ref().is_some_and(|awaited| awaited.patience.is_zero())
+    }
+
+    /// Whether the peer has acknowledged the awaited packet.
+    fn has_arrived(&self) -> bool {
+        self.awaited.as_ref().is_some_and(|awaited| self.path.acknowledged.load(Relaxed) > awaited.packet)
+    }
+
+    /// Whether it is too early to reset the stream, even if it is overdue.
+    fn has_grace(&self) -> bool {
+        self.awaited.as_ref().is_some_and(|awaited| !awaited.grace.is_zero())
     }
 
     /// Whether the stream has carried much. One that waits for a lost segment carries nothing, so the time before counts too.
@@ -120,6 +144,7 @@ impl TcpState {
 impl Engine {
     /// At each heartbeat: sees whether the stream of a dialled connection keeps up.
     pub(super) fn watch_stream(&mut self, now: Instant, index: ConnectionIndex) {
+        self.keep_recovered_stream(index);
         let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
         if connection.route.kind() != PathKind::Tcp || !connection.is_dialed() {
             return;
@@ -144,8 +169,19 @@ impl Engine {
             let is_due = watch.retry_at.take_if(|at| *at <= now).is_some();
             self.streams_due = self.streams_due.into_iter().chain(watch.retry_at).min();
             if is_due && connection.phase == Phase::Live {
+                self.keep_recovered_stream(index);
                 self.renew_stream(now, index);
             }
+        }
+    }
+
+    /// Gives up the attempts at another stream if the present one has caught up.
+    fn keep_recovered_stream(&mut self, index: ConnectionIndex) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        let tcp = &mut connection.tcp;
+        if tcp.opened_at.is_some() && tcp.watch.is_overdue() && tcp.watch.has_arrived() {
+            tcp.watch.awaited = None;
+            self.stream_commands.push_back((connection.route, StreamCommand::Keep));
         }
     }
 
@@ -158,20 +194,23 @@ impl Engine {
         let connect_time = rtt + rtt / 4;
 
         // A quiet stream stays until the next is open, in case it recovers. A busy one would crowd the next off the path.
-        if is_late && tcp.is_busy() && tcp.opened_at.take().is_some() {
+        let may_crowd = is_late && tcp.is_busy();
+        if may_crowd && !tcp.watch.has_grace() && tcp.opened_at.take().is_some() {
             tcp.is_blocked = true;
             tcp.has_ended = true;
             tcp.watch.reset = Some(Reset { at: now, rtt });
             self.stream_commands.push_back((connection.route, StreamCommand::Reset));
         }
         // What it has sent may still fill the queue of the path, which then drops the first attempts. TCP would wait a second.
-        if tcp.opened_at.is_none() && tcp.watch.reset.is_some_and(|reset| now < reset.at + PATIENCE_MIN) {
+        let is_just_reset = tcp.watch.reset.is_some_and(|reset| now < reset.at + PATIENCE_MIN);
+        if may_crowd && tcp.watch.has_grace() || tcp.opened_at.is_none() && is_just_reset {
             let retry_at = *tcp.watch.retry_at.insert(now + connect_time.max(ATTEMPT_GAP_MIN));
             self.streams_due = self.streams_due.into_iter().chain([retry_at]).min();
         }
 
         // A stream that was never in time is slow if it carries something. Otherwise it may have met another cut.
-        let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + 2 * PATIENCE_MIN);
+        let silence = (2 * PATIENCE_MIN).max(SLOW_START_ROUNDS * connection.quic.rtt());
+        let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + silence);
         let wants_one = is_late || tcp.watch.is_overdue() && is_silent || tcp.opened_at.is_none();
         if wants_one && now >= tcp.asked_at + connect_time {
             tcp.asked_at = now;
@@ -182,7 +221,13 @@ impl Engine {
 
 /// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
 const PATIENCE_MIN: Duration = Duration::from_millis(500);
-/// The least time between attempts after a reset. On a short path, the queue takes far longer to drain than a round trip.
+/// With the patience, enough for a round trip that jumps to over a second. A lease cannot be renewed on a much longer one.
+const GRACE: Duration = Duration::from_secs(1);
+/// The flight of both directions that gets the grace: about what 1 Mbit/s delivers until that ends.
+const SMALL_FLIGHT_BYTES: f64 = 180_000.0;
+/// The round trips that a new stream may need until its first full datagram is acknowledged.
+const SLOW_START_ROUNDS: u32 = 4;
+/// The least time between hurried attempts. On a short path, the queue takes far longer to drain than a round trip.
 const ATTEMPT_GAP_MIN: Duration = Duration::from_millis(100);
 /// The longest time for which repeats excuse a late stream. Half a minute saves no more leases in simulation.
 const REPEATS_TAKE: Duration = Duration::from_secs(5);

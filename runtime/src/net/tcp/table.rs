@@ -168,6 +168,13 @@ impl StreamTable {
         }
     }
 
+    fn keep(&mut self, token: Token) {
+        self.strangers.remove(token);
+        if let Some(Entry { stream: Some(_), attempts, .. }) = self.entries.get_mut(&token) {
+            attempts.clear();
+        }
+    }
+
     fn finish_attempt(&mut self, token: Token) {
         let Some(entry) = self.entries.get_mut(&token) else { return };
         for attempt in std::mem::take(&mut entry.attempts) {
@@ -324,7 +331,7 @@ impl Streams for StreamTable {
     fn command(&mut self, route: Route, command: StreamCommand) {
         match (command, self.tokens.get(&route).copied()) {
             (StreamCommand::Open, _) => self.open(route),
-            (StreamCommand::Keep, Some(token)) => self.strangers.remove(token),
+            (StreamCommand::Keep, Some(token)) => self.keep(token),
             (StreamCommand::Reset, Some(token)) => {
                 if let Some(stream) = self.remove(token).and_then(|entry| entry.stream) {
                     stream.reset();
@@ -374,3 +381,40 @@ const STRANGER_READ_BYTES: usize = 16 * 1024;
 const UNWRITTEN_BYTES_MAX: usize = 256 * 1024;
 /// The pause after the system had no resources for a new stream.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Gives the commands, and returns the events that follow when `listener` has accepted the attempt.
+    fn events_after(
+        table: &mut StreamTable,
+        listener: &std::net::TcpListener,
+        commands: &[StreamCommand],
+    ) -> (Vec<StreamEvent>, std::net::TcpStream) {
+        // Only an engine can make a dialled route, and the table treats both kinds alike.
+        let route = Route::accepted(listener.local_addr().expect("it is bound"), 1);
+        table.command(route, commands[0]);
+        let (accepted, _) = listener.accept().expect("the attempt connects");
+        commands[1..].iter().for_each(|command| table.command(route, *command));
+
+        table.select().expect("the selector works");
+        (std::iter::from_fn(|| table.next_event()).map(|(_, event)| event).collect(), accepted)
+    }
+
+    #[test]
+    fn keeping_a_stream_gives_up_the_attempt_to_replace_it() {
+        use StreamCommand::{Keep, Open};
+
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let mut table =
+            StreamTable::new(listener.local_addr().expect("it is bound"), None).expect("it starts");
+
+        let (events, _first) = events_after(&mut table, &listener, &[Open, Keep]);
+        assert_eq!(events, [StreamEvent::Opened], "there was no stream to keep");
+        let (events, _given_up) = events_after(&mut table, &listener, &[Open, Keep]);
+        assert_eq!(events, []);
+        let (events, _second) = events_after(&mut table, &listener, &[Open]);
+        assert_eq!(events, [StreamEvent::Opened]);
+    }
+}

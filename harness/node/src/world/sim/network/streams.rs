@@ -90,6 +90,9 @@ impl Network {
         command: StreamCommand,
     ) {
         if command == StreamCommand::Keep {
+            if self.tcp.open.contains_key(&(socket, route)) {
+                self.abandon_attempts(socket, route, None);
+            }
             return;
         }
 

@@ -9,7 +9,7 @@
 //! If the reserve cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get less
 //! bandwidth than senders of small messages.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::flow::{Flow, SMALL_FLOW_BYTES_MAX};
 use crate::limits::SMALL_QUEUE_BYTES;
@@ -26,6 +26,8 @@ pub(super) struct Reserve {
     /// The most that `further` may reach until then.
     onset_further_max: usize,
     held: FxHashMap<Flow, Holding>,
+    /// Flows whose last holding was repaid without a refusal or a wait. At most [`PROVEN_MAX`].
+    proven: FxHashSet<Flow>,
     /// Flows with a loan that the engine does not know of yet.
     borrowers: Vec<Flow>,
     /// The message that has last ended its wait, and is about to borrow. If another thread replaces it first, it merely
@@ -50,6 +52,8 @@ enum Claim {
     FirstWaiting,
     /// Its sender holds little. So do hundreds of flooding senders when the queue has just filled.
     Further,
+    /// The same, but its sender has been small before, which tells it from senders that have just begun to flood.
+    ProvenFurther,
     /// Its sender has much queued, or wants more than the message that it has waited for.
     Backlog,
 }
@@ -99,6 +103,7 @@ impl Reserve {
             onset_bytes: 0,
             onset_further_max: 0,
             held: FxHashMap::default(),
+            proven: FxHashSet::default(),
             borrowers: Vec::new(),
             resumed: None,
         }
@@ -203,8 +208,23 @@ impl Reserve {
         holding.further -= further;
         self.further -= further;
         if holding.bytes == 0 {
+            let was_small = !holding.wants_more && !holding.has_waited;
             self.held.remove(&flow);
+            self.note_repaid(flow, was_small);
         }
+    }
+
+    /// Remembers whether a flow that holds nothing any more was small.
+    fn note_repaid(&mut self, flow: Flow, was_small: bool) {
+        if !was_small {
+            self.proven.remove(&flow);
+            return;
+        }
+        // Most of a full set have probably ended. The others return with their next message.
+        if self.proven.len() == PROVEN_MAX && !self.proven.contains(&flow) {
+            self.proven.clear();
+        }
+        self.proven.insert(flow);
     }
 
     /// A crowd of flooding senders takes all the room that it can. So it gets half of what is left for further messages, and
@@ -225,6 +245,7 @@ impl Reserve {
         match self.held.get(&flow) {
             _ if self.held_by(flow).saturating_add(cost(len)) > SMALL_FLOW_BYTES_MAX => Claim::Backlog,
             Some(holding) if holding.has_waited => Claim::Backlog,
+            Some(_) if self.proven.contains(&flow) => Claim::ProvenFurther,
             Some(_) => Claim::Further,
             None => Claim::First,
         }
@@ -251,6 +272,8 @@ impl Reserve {
             Claim::First => free,
             Claim::FirstWaiting => free.saturating_sub(quarter),
             Claim::Further => free.min(self.further_max().saturating_sub(self.further)),
+            // More than the half to which other further messages are held, and still less than waiting first ones may use.
+            Claim::ProvenFurther => free.min((headroom * 5 / 8).saturating_sub(self.further)),
             Claim::Backlog => return false,
         };
         // A crowd of senders always leaves room for those that need less.
@@ -277,6 +300,8 @@ fn cost(len: usize) -> usize {
 const HEADROOM_DIVISOR: usize = 8;
 /// A tenth of a second at 10 Mbit/s, the narrowest path for which small round trips have a bound.
 const ONSET_BYTES: usize = 128 * 1024;
+/// With more small senders than this, each could keep only a few hundred bytes in the headroom anyway.
+const PROVEN_MAX: usize = 1_024;
 const PARTS: usize = 64;
 /// Enough for several turns, so that a flow does not run empty before its sender is woken.
 const PART_BYTES_MIN: usize = 16 * 1024;
@@ -340,6 +365,32 @@ mod tests {
 
         while reserve.lend(Flow::Ordered(1_000), 64) {}
         assert!(reserve.lend(Flow::Ordered(0), 64), "also when one more sender begins to flood");
+    }
+
+    #[test]
+    fn a_sender_that_has_been_small_keeps_its_room_when_a_crowd_begins() {
+        let [caller, newcomer] = [Flow::Ordered(0), Flow::Ordered(9_000)];
+        let mut reserve = Reserve::new(TOTAL);
+        assert!(reserve.lend(caller, 64));
+        let loan = reserve.take_loans()[0];
+        reserve.repay(loan.flow, loan.bytes);
+
+        for flow in (1..2_000).map(Flow::Ordered) {
+            while reserve.lend(flow, 64) {}
+        }
+        assert!(!(0..16).all(|_| reserve.lend(newcomer, 64)));
+        assert!((0..16).all(|_| reserve.lend(caller, 64)));
+    }
+
+    #[test]
+    fn few_small_senders_are_remembered() {
+        let mut reserve = Reserve::new(TOTAL);
+        for flow in (0..10_000).map(Flow::Ordered) {
+            assert!(reserve.lend(flow, 64));
+            let loan = reserve.take_loans()[0];
+            reserve.repay(loan.flow, loan.bytes);
+            assert!(reserve.proven.len() <= PROVEN_MAX && reserve.proven.contains(&flow));
+        }
     }
 
     #[test]

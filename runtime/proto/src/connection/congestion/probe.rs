@@ -6,6 +6,9 @@
 //!
 //! Beside a flood from the peer, the delay may be the peer's queue, and the rate can then follow on a narrow path too. But it
 //! cannot rise far beyond the peer's. So it has to do that, or else follow a second doubling.
+//!
+//! A path that is more than half full cannot carry twice as much, so both the rate and the round trip follow in part. Telling
+//! that from a narrow path takes a queue for several rounds. So that is tried only if the rate has fallen since the last probe.
 
 use std::time::Duration;
 
@@ -19,6 +22,8 @@ pub(super) struct Probe {
     during: Rounds,
     /// Whether the limit has been doubled a second time.
     is_doubled_again: bool,
+    /// Whether the probe follows a fall of the rate, and so goes on beside a queue.
+    follows_fall: bool,
     pause: Option<Pause>,
 }
 
@@ -27,8 +32,9 @@ pub(super) struct Probe {
 struct Pause {
     /// The rounds that would have led to a probe.
     waited: Span,
-    /// The round trip before that probe.
+    /// The round trip and the rate before that probe.
     round_trip: Duration,
+    rate: f64,
 }
 
 /// What a probe has found.
@@ -73,7 +79,8 @@ impl Probe {
         }
 
         let round_trip = self.before.round_trip();
-        self.pause.take_if(|pause| pause.is_over(round_trip));
+        self.follows_fall = self.pause.is_some_and(|pause| self.before.is_slower_than(pause.rate));
+        self.pause.take_if(|pause| self.follows_fall || pause.is_over(round_trip));
         if self.pause.is_some() {
             self.reset();
         }
@@ -88,9 +95,12 @@ impl Probe {
 
     /// Notes a round of the probe. Returns `None` while that goes on with the same limit.
     pub(super) fn judge(&mut self, round: Sample) -> Option<Verdict> {
-        if round.round_trip > self.before.round_trip() * 5 / 4 {
-            self.pause = Some(Pause { waited: Span::default(), round_trip: self.before.round_trip() });
-            return Some(Verdict::NotLonger);
+        let (own, round_trip) = (self.before.rate(), self.before.round_trip());
+        if round.round_trip > round_trip * 5 / 4 {
+            self.pause = Some(Pause { waited: Span::default(), round_trip, rate: own });
+            if !self.follows_fall || round.round_trip > round_trip.mul_f64(NARROW_RISE) {
+                return Some(Verdict::NotLonger);
+            }
         }
 
         self.during.add(round);
@@ -98,12 +108,17 @@ impl Probe {
             return None;
         }
 
-        let own = self.before.rate();
         let peer = self.before.peer_rate();
         let during = std::mem::take(&mut self.during);
+        // This probe has made a queue, so the path is full now. It was not before if the rate has risen.
+        if self.pause.is_some() {
+            let has_risen = self.before.is_slower_than(during.rate());
+            self.pause.take_if(|_| has_risen);
+            return Some(if has_risen { Verdict::Longer(round_trip) } else { Verdict::NotLonger });
+        }
         // The peer's rate counts only up to twice this end's: if it has recovered first and fills the path, no probe could exceed it.
         if during.rate() > GAIN_MIN * peer.clamp(own, 2.0 * own) {
-            return Some(Verdict::Longer(during.round_trip().min(self.before.round_trip())));
+            return Some(Verdict::Longer(during.round_trip().min(round_trip)));
         }
         if during.rate() > GAIN_MIN * own && !self.is_doubled_again {
             self.is_doubled_again = true;
@@ -137,6 +152,11 @@ impl Rounds {
         self.round_trips.div_f32(self.span.rounds)
     }
 
+    /// Whether the rate is clearly below `rate`, and no traffic of the peer explains that.
+    fn is_slower_than(self, rate: f64) -> bool {
+        self.rate() < SLOWER_SHARE * rate && self.peer_rate() < PEER_SHARE_MAX * self.rate()
+    }
+
     fn peer_rate(self) -> f64 {
         self.received as f64 / f64::from(self.span.seconds)
     }
@@ -156,3 +176,9 @@ const OTHER_PATH_RATIO: f64 = 1.5;
 const ROUNDS: f32 = 4.0;
 /// The rate has followed the limit if it grows by this factor. Whole messages keep it from following exactly.
 const GAIN_MIN: f64 = 1.4;
+/// A round trip that rises by this factor has followed the doubled limit, so the path was full. At 1.6, some longer paths seem full.
+const NARROW_RISE: f64 = 1.8;
+/// A rate below this share of another differs by more than noise.
+const SLOWER_SHARE: f64 = 0.8;
+/// A peer that sends more than this share of this end's rate may be what holds that down.
+const PEER_SHARE_MAX: f64 = 0.25;

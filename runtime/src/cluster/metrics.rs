@@ -124,6 +124,11 @@ impl ClusterNode {
                 "Confirmed names lost because no majority or roster renewed them",
             ),
             (
+                "regatta_votes_refused_total",
+                node.votes_refused,
+                "Votes refused because of a longer lease, a clock far ahead or too many names",
+            ),
+            (
                 "regatta_roster_failures_total",
                 of_roster(|it| &it.failures),
                 "Operations on the roster that failed",

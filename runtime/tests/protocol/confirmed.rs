@@ -169,6 +169,23 @@ fn a_stalled_node_learns_that_it_has_lost_the_name() {
 }
 
 #[test]
+fn voters_refuse_a_longer_lease_than_their_own_and_count_that() {
+    let (ca, mut mesh) = (ca(), super::world::mesh(6));
+    for (index, (name, lease_s)) in [("a", 3), ("b", 2), ("c", 2)].into_iter().enumerate() {
+        let mut limits = Limits::default();
+        limits.lease = Duration::from_secs(lease_s);
+        mesh.add(engine(name, index as u64 + 1, &issue(&ca, name), limits));
+    }
+    (1..3).for_each(|from| connect(&mut mesh, from, 0));
+    mesh.run_for(GROWN_UP);
+
+    assert_eq!(confirmed(&mut mesh, 0, 1), Err(ConfirmError::NoQuorum { granted: 1, needed: 2 }));
+    confirmed(&mut mesh, 1, 2).expect("a shorter lease gets all votes");
+    let refusing: Vec<_> = mesh.nodes.iter().map(|node| node.engine.stats().votes_refused > 0).collect();
+    assert_eq!(refusing, [false, true, true]);
+}
+
+#[test]
 fn a_restarted_voter_waits_for_its_forgotten_grants() {
     let (ca, mut mesh) = (ca(), super::world::mesh(6));
     let names = &NAMES[..3];

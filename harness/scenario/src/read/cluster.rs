@@ -1,10 +1,13 @@
 //! `[trust]`, `[[node]]`, `[[process]]` and `[network]`: what the cluster consists of.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use regatta_proto::access::Acl;
 use regatta_proto::id::NodeName;
+use regatta_proto::limits::Limits;
 use serde_json::json;
 
 use super::choice::Choice;
@@ -13,6 +16,9 @@ use super::fields::Fields;
 use super::limits::{GROUP_NODES_MAX, MAILBOX_MESSAGES_MAX, NODE_LIMIT_BYTES, PROCESS_COUNT_MAX};
 use super::program::program;
 use crate::model::{Connect, Mailbox, Node, NodeLimits, PROGRAM_BEHAVIOUR, Process, Target, Trust};
+
+/// A shorter lease ends in an ordinary pause of a node. With a longer one, a run would do little but wait for the first vote.
+const LEASES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_mins(10);
 
 const CREDENTIALS: &[Choice<Trust>] = &[
     Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
@@ -153,14 +159,31 @@ fn count_range(f: &Fields<'_>) -> u64 {
 
 fn limits(f: &Fields<'_>) -> NodeLimits {
     let bytes = |key| f.integer(key, NODE_LIMIT_BYTES).optional();
+    let lease = f
+        .duration("lease")
+        .about("How long a confirmed name is valid without renewal; the same on all nodes.")
+        .optional();
+    if lease.is_some_and(|lease| !LEASES.contains(&lease)) {
+        f.report("lease", "`lease` must be from 100ms to 10m", "without the key, it is 3s");
+    }
     NodeLimits {
         message_bytes_max: bytes("message_bytes_max"),
         queue_bytes_high: bytes("queue_bytes_high"),
         stream_window_bytes: bytes("stream_window_bytes"),
-        lease: f
-            .time("lease")
-            .about("How long a confirmed name is valid without renewal; the same on all nodes.")
-            .optional(),
+        lease,
+    }
+}
+
+/// Warns of leases that differ. That is no mistake, because a cluster has them while a new one is rolled out.
+pub(super) fn check_leases(f: &Fields<'_>, nodes: &[Node]) {
+    let leases = nodes.iter().filter(|node| node.cluster);
+    let leases = leases.map(|node| (node.limits.lease.unwrap_or(Limits::default().lease), &node.name));
+    if let (Some((shortest, voter)), Some((longest, claimant))) = (leases.clone().min(), leases.max())
+        && shortest < longest
+    {
+        let message =
+            format!("`{claimant}` has a longer `lease` than `{voter}`, which will refuse it every vote");
+        f.warn("node", message, "give all nodes the same `limits.lease`");
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::cluster::{nodes, processes, trust};
+use super::cluster::{check_leases, nodes, processes, trust};
 use super::expect::{expectation, snapshot};
 use super::fault::{nemesis, network};
 use super::fields::Fields;
@@ -159,6 +159,7 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
         f.report("", "the scenario does nothing: it has no step, expectation or load", help);
     }
 
+    check_leases(f, &scenario.nodes);
     command_fault::check(f, scenario);
     points::check(f, scenario);
     program::check_history_is_printed(f, scenario);

@@ -368,6 +368,10 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
         ),
         ("[trust]\nunused = { ca = 'c', role = 'operator' }\n".to_owned(), "`role` has no effect"),
         ("[network]\npaths = { from = 'n1', to = 'n1', loss = 0.5 }\n".to_owned(), "this path has no effect"),
+        (
+            "[[node]]\nname = 'slow'\nlimits = { lease = '6s' }\n".to_owned(),
+            "`slow` has a longer `lease` than",
+        ),
         (process("ticker", 1, "to = 'f'"), "no process or group of the file is called `f`"),
         (process("register", 1, "group = 'g'"), "`group` has no effect"),
         (process("register", 1, "replicas = 3"), "without a `group`"),
@@ -376,6 +380,15 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
         let (_, warnings) = read(&more).unwrap_or_else(|mistakes| panic!("{mistakes:?} for {more}"));
         assert!(matches!(&warnings[..], [only] if only.starts_with(begin)), "{warnings:?} for {more}");
     }
+}
+
+#[test]
+fn a_lease_that_no_run_could_use_is_a_mistake() {
+    for lease in ["0s", "1ms", "1h"] {
+        let mistakes = read(&format!("[[node]]\nname = 'x'\nlimits = {{ lease = '{lease}' }}\n")).map(drop);
+        assert_eq!(mistakes, Err(vec!["`lease` must be from 100ms to 10m".to_owned()]));
+    }
+    right("[[node]]\nname = 'x'\nlimits = { lease = '3s' }\n");
 }
 
 #[test]

@@ -114,6 +114,9 @@ pub struct NodeStats {
     pub nodes_down: u64,
     /// Confirmed names that processes of this node lost because no majority renewed their lease.
     pub leases_lost: u64,
+    /// Votes that this node has refused to peers for a lasting reason: their `lease` is longer, their clock is far ahead, or
+    /// this node has reached `confirmed_names_max`.
+    pub votes_refused: u64,
     /// Group memberships that peers do not know of, because this node has reached their limit.
     pub memberships_unannounced: u64,
     /// Times that a fallback thread took over the network because processes blocked every worker. Counted by

@@ -270,6 +270,8 @@ impl Engine {
         let asked = ballots.ballots.iter().take(BALLOTS_PER_MESSAGE);
         let votes: Vec<Vote> =
             asked.map(|ballot| self.voter.vote(now, host.wall_ms(), &peer, ballot)).collect();
+        self.stats.votes_refused +=
+            votes.iter().filter(|vote| vote.verdict() == Verdict::Refused).count() as u64;
         for vote in votes.iter().filter(|vote| vote.verdict() == Verdict::Granted) {
             let changes = self.names.granted(&vote.name, &peer, vote.token);
             self.report(changes, host);

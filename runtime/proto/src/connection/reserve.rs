@@ -21,6 +21,8 @@ pub(super) struct Reserve {
     lent: usize,
     /// The sum of [`Holding::further`].
     further: usize,
+    /// The sum of [`Holding::proven_further`].
+    proven_further: usize,
     /// While floods begin: the bytes that must still be written before they count as begun.
     onset_bytes: usize,
     /// The most that `further` may reach until then.
@@ -52,7 +54,8 @@ enum Claim {
     FirstWaiting,
     /// Its sender holds little. So do hundreds of flooding senders when the queue has just filled.
     Further,
-    /// The same, but its sender has been small before, which tells it from senders that have just begun to flood.
+    /// The same, but its sender has been small before, unlike one that has just begun to flood. Such senders have a part of the
+    /// headroom to themselves, and it has room.
     ProvenFurther,
     /// Its sender has much queued, or wants more than the message that it has waited for.
     Backlog,
@@ -74,6 +77,8 @@ struct Holding {
     loan: usize,
     /// The part of them that the headroom has lent to [further](Claim::Further) messages.
     further: usize,
+    /// The same for [those of a proven sender](Claim::ProvenFurther).
+    proven_further: usize,
     /// Whether the last request of the flow was refused, or has waited behind its backlog.
     wants_more: bool,
     /// Whether one of its messages has waited for room.
@@ -100,6 +105,7 @@ impl Reserve {
             total,
             lent: 0,
             further: 0,
+            proven_further: 0,
             onset_bytes: 0,
             onset_further_max: 0,
             held: FxHashMap::default(),
@@ -175,10 +181,14 @@ impl Reserve {
 
         let held = self.held_by(flow);
         let further = if held == 0 || self.fits(held, len, 0, Claim::Backlog) { 0 } else { cost(len) };
+        let (further, proven_further) =
+            if self.claim(flow, len) == Claim::ProvenFurther { (0, further) } else { (further, 0) };
         self.further += further;
+        self.proven_further += proven_further;
 
         let holding = self.held.entry(flow).or_default();
         holding.further += further;
+        holding.proven_further += proven_further;
         if holding.loan == 0 {
             self.borrowers.push(flow);
         }
@@ -207,6 +217,9 @@ impl Reserve {
         let further = holding.further.saturating_sub(holding.bytes);
         holding.further -= further;
         self.further -= further;
+        let proven_further = holding.proven_further.saturating_sub(holding.bytes - holding.further);
+        holding.proven_further -= proven_further;
+        self.proven_further -= proven_further;
         if holding.bytes == 0 {
             let was_small = !holding.wants_more && !holding.has_waited;
             self.held.remove(&flow);
@@ -241,11 +254,15 @@ impl Reserve {
         if self.is_onset() { self.onset_further_max } else { self.total / HEADROOM_DIVISOR / 2 }
     }
 
+    fn has_proven_room(&self, len: usize) -> bool {
+        self.proven_further + cost(len) <= self.total / HEADROOM_DIVISOR / PROVEN_DIVISOR
+    }
+
     fn claim(&self, flow: Flow, len: usize) -> Claim {
         match self.held.get(&flow) {
             _ if self.held_by(flow).saturating_add(cost(len)) > SMALL_FLOW_BYTES_MAX => Claim::Backlog,
             Some(holding) if holding.has_waited => Claim::Backlog,
-            Some(_) if self.proven.contains(&flow) => Claim::ProvenFurther,
+            Some(_) if self.has_proven_room(len) && self.proven.contains(&flow) => Claim::ProvenFurther,
             Some(_) => Claim::Further,
             None => Claim::First,
         }
@@ -269,11 +286,9 @@ impl Reserve {
         // First messages get most of the headroom, because there may be thousands.
         let quarter = headroom / 4;
         let room = match claim {
-            Claim::First => free,
+            Claim::First | Claim::ProvenFurther => free,
             Claim::FirstWaiting => free.saturating_sub(quarter),
             Claim::Further => free.min(self.further_max().saturating_sub(self.further)),
-            // More than the half to which other further messages are held, and still less than waiting first ones may use.
-            Claim::ProvenFurther => free.min((headroom * 5 / 8).saturating_sub(self.further)),
             Claim::Backlog => return false,
         };
         // A crowd of senders always leaves room for those that need less.
@@ -300,6 +315,8 @@ fn cost(len: usize) -> usize {
 const HEADROOM_DIVISOR: usize = 8;
 /// A tenth of a second at 10 Mbit/s, the narrowest path for which small round trips have a bound.
 const ONSET_BYTES: usize = 128 * 1024;
+/// The part of the headroom for further messages of proven senders. With the half for all others, it leaves first messages three eighths.
+const PROVEN_DIVISOR: usize = 8;
 /// With more small senders than this, each could keep only a few hundred bytes in the headroom anyway.
 const PROVEN_MAX: usize = 1_024;
 const PARTS: usize = 64;
@@ -380,6 +397,17 @@ mod tests {
         }
         assert!(!(0..16).all(|_| reserve.lend(newcomer, 64)));
         assert!((0..16).all(|_| reserve.lend(caller, 64)));
+    }
+
+    #[test]
+    fn senders_that_have_been_small_leave_room_for_new_ones() {
+        // Only the headroom is left.
+        let mut reserve = Reserve { lent: TOTAL - TOTAL / HEADROOM_DIVISOR, ..Reserve::new(TOTAL) };
+        reserve.proven.extend((0..100).map(Flow::Ordered));
+
+        for sender in 0..130 {
+            assert!((0..3).all(|_| reserve.lend(Flow::Ordered(sender), 1_000)), "sender {sender}");
+        }
     }
 
     #[test]

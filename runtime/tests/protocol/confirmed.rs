@@ -172,8 +172,7 @@ fn a_stalled_node_learns_that_it_has_lost_the_name() {
 fn voters_refuse_a_longer_lease_than_their_own_and_count_that() {
     let (ca, mut mesh) = (ca(), super::world::mesh(6));
     for (index, (name, lease_s)) in [("a", 3), ("b", 2), ("c", 2)].into_iter().enumerate() {
-        let mut limits = Limits::default();
-        limits.lease = Duration::from_secs(lease_s);
+        let limits = Limits { lease: Duration::from_secs(lease_s), ..Limits::default() };
         mesh.add(engine(name, index as u64 + 1, &issue(&ca, name), limits));
     }
     (1..3).for_each(|from| connect(&mut mesh, from, 0));

@@ -9,6 +9,7 @@
 //!
 //! A path that is more than half full cannot carry twice as much, so both the rate and the round trip follow in part. Telling
 //! that from a narrow path takes a queue for several rounds. So that is tried only if the rate has fallen since the last probe.
+//! A dip of the bandwidth that ends during the probe looks the same, so the rate must then fall and follow a second time.
 
 use std::time::Duration;
 
@@ -22,8 +23,8 @@ pub(super) struct Probe {
     during: Rounds,
     /// Whether the limit has been doubled a second time.
     is_doubled_again: bool,
-    /// Whether the probe follows a fall of the rate, and so goes on beside a queue.
-    follows_fall: bool,
+    /// How often in a row the rate has fallen before a probe, this one included. If it has, the probe goes on beside a queue.
+    falls: u32,
     pause: Option<Pause>,
 }
 
@@ -32,9 +33,12 @@ pub(super) struct Probe {
 struct Pause {
     /// The rounds that would have led to a probe.
     waited: Span,
-    /// The round trip and the rate before that probe.
+    /// The round trip before that probe.
     round_trip: Duration,
+    /// The rate that the path is known to carry.
     rate: f64,
+    /// The falls that probes have just made up for.
+    falls: u32,
 }
 
 /// What a probe has found.
@@ -79,8 +83,11 @@ impl Probe {
         }
 
         let round_trip = self.before.round_trip();
-        self.follows_fall = self.pause.is_some_and(|pause| self.before.is_slower_than(pause.rate));
-        self.pause.take_if(|pause| self.follows_fall || pause.is_over(round_trip));
+        if let Some(pause) = &mut self.pause {
+            let falls = std::mem::take(&mut pause.falls);
+            self.falls = if self.before.is_slower_than(pause.rate) { falls + 1 } else { 0 };
+        }
+        self.pause.take_if(|pause| self.falls > 0 || pause.is_over(round_trip));
         if self.pause.is_some() {
             self.reset();
         }
@@ -97,8 +104,8 @@ impl Probe {
     pub(super) fn judge(&mut self, round: Sample) -> Option<Verdict> {
         let (own, round_trip) = (self.before.rate(), self.before.round_trip());
         if round.round_trip > round_trip * 5 / 4 {
-            self.pause = Some(Pause { waited: Span::default(), round_trip, rate: own });
-            if !self.follows_fall || round.round_trip > round_trip.mul_f64(NARROW_RISE) {
+            self.pause = Some(Pause { waited: Span::default(), round_trip, rate: own, falls: 0 });
+            if self.falls == 0 || round.round_trip > round_trip.mul_f64(NARROW_RISE) {
                 return Some(Verdict::NotLonger);
             }
         }
@@ -110,17 +117,23 @@ impl Probe {
 
         let peer = self.before.peer_rate();
         let during = std::mem::take(&mut self.during);
-        // This probe has made a queue, so the path is full now. It was not before if the rate has risen.
-        if self.pause.is_some() {
-            let has_risen = self.before.is_slower_than(during.rate());
-            self.pause.take_if(|_| has_risen);
-            return Some(if has_risen { Verdict::Longer(round_trip) } else { Verdict::NotLonger });
-        }
+        // After a queue the path is full, and it was not before if the rate has clearly risen.
+        let has_queued = self.pause.is_some();
         // The peer's rate counts only up to twice this end's: if it has recovered first and fills the path, no probe could exceed it.
-        if during.rate() > GAIN_MIN * peer.clamp(own, 2.0 * own) {
+        let has_followed = if has_queued {
+            self.before.is_slower_than(during.rate())
+        } else {
+            during.rate() > GAIN_MIN * peer.clamp(own, 2.0 * own)
+        };
+        if has_followed && self.falls == 1 {
+            self.pause = Some(Pause { waited: Span::default(), round_trip, rate: during.rate(), falls: 1 });
+            return Some(Verdict::NotLonger);
+        }
+        if has_followed {
+            self.pause = None;
             return Some(Verdict::Longer(during.round_trip().min(round_trip)));
         }
-        if during.rate() > GAIN_MIN * own && !self.is_doubled_again {
+        if during.rate() > GAIN_MIN * own && !self.is_doubled_again && !has_queued {
             self.is_doubled_again = true;
             return Some(Verdict::DoubleAgain);
         }

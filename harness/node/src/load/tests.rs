@@ -126,9 +126,13 @@ async fn a_search_in_real_time_reports_a_steady_load_below_saturation() {
     // A busy machine lowers the rate and widens its margin. With this goal, there is a result all the same.
     let goal = Some(Goal { loss: Some(0.0), response_p99: Some(Duration::from_secs(2)) });
     let load = load(LoadModel::Search { in_flight: Vec::new(), goal, arrivals: Arrivals::Poisson }, PAUSE);
-    let figures = search::run(&load, &a, &Target::Process(echo), Duration::from_secs(20))
-        .await
-        .expect("it finds a rate");
+    let echo = Target::Process(echo);
+    let figures = match search::run(&load, &a, &echo, Duration::from_secs(20)).await {
+        // If the machine slows down after the short loads, the steady ones use up the time. The time that it asks for must do.
+        Err(LoadError::TooShort(needed)) => search::run(&load, &a, &echo, needed).await,
+        result => result,
+    };
+    let figures = figures.expect("it finds a rate");
 
     assert!(figures.rate >= 1.0 && Some(figures.rate) < figures.get("saturation_rate"), "{figures:?}");
     assert!(

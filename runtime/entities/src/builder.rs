@@ -37,8 +37,9 @@ use crate::time::FOREVER;
 /// # let limits = Limits { lease: Duration::from_millis(300), ..Limits::default() };
 /// # let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?).limits(limits);
 /// # let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
-/// // Without a store: a session is gone after half an hour without a call, and when its shard moves.
-/// let sessions = Entities::<Session>::builder().idle_timeout(Duration::from_secs(1_800)).host(&node).await?;
+/// // A session is gone after half an hour without a call, and when its shard moves.
+/// let sessions = Entities::<Session>::builder().in_memory().idle_timeout(Duration::from_secs(1_800));
+/// let sessions = sessions.host(&node).await?;
 /// sessions.call("alice", ()).await?;
 /// # Ok(()) }
 /// ```
@@ -53,6 +54,7 @@ impl<E: Entity> Entities<E> {
     pub fn builder() -> EntitiesBuilder<E> {
         let settings = Settings {
             store: None,
+            is_in_memory: false,
             store_errors: Arc::default(),
             shards: 256,
             idle_timeout: Duration::from_secs(120),
@@ -84,9 +86,16 @@ impl<E: Entity> Entities<E> {
 }
 
 impl<E: Entity> EntitiesBuilder<E> {
-    /// Where the state is kept; the same on all nodes. Without a store, an entity loses its state when it stops or moves.
+    /// Where the state is kept; the same on all nodes.
     pub fn store(mut self, store: impl Store) -> Self {
         self.settings.store = Some(Box::new(Counted::new(store, self.settings.store_errors.clone())));
+        self
+    }
+
+    /// Hosts the entities without a [store](Self::store), so an entity loses its state when it stops or moves. [`Entity`] lists
+    /// the other differences.
+    pub const fn in_memory(mut self) -> Self {
+        self.settings.is_in_memory = true;
         self
     }
 
@@ -315,7 +324,7 @@ impl AnyKind {
 
     /// Finds the mistakes that need no look at the store or the cluster.
     pub(crate) fn check(&self) -> Result<(), HostError> {
-        let Settings { shards, store, outbox, .. } = &self.settings;
+        let Settings { shards, store, is_in_memory, outbox, .. } = &self.settings;
         if !(1..=SHARDS_MAX).contains(shards) {
             return Err(HostError::BadShards(*shards));
         }
@@ -326,6 +335,13 @@ impl AnyKind {
         }
         if !outbox.projections.is_empty() && store.and_then(|store| store.sql()).is_none() {
             return Err(StoreError::no_sql().into());
+        }
+        if store.is_some() == *is_in_memory {
+            return Err(HostError::Declaration(format!(
+                "`{}` needs either a store or `in_memory`; call `store` on its builder to keep its state, or only \
+                 `in_memory` if an entity may lose its state",
+                self.name
+            )));
         }
         self.mistake().map_or(Ok(()), |text| Err(HostError::Declaration(text)))
     }

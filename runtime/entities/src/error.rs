@@ -258,7 +258,7 @@ pub enum HostError {
     /// and its tables are not up to date. Or the store has one of its tables for another projection. The text names it, and the cause.
     #[error("{0}")]
     Projection(String),
-    /// A [typed](crate::typed) entity lacks something, such as the function of an effect, or two projections list the same table.
+    /// An entity lacks something, such as a store or the function of an effect, or two projections list the same table.
     /// The text says what to change.
     #[error("{0}")]
     Declaration(String),

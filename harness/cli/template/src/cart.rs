@@ -94,7 +94,7 @@ impl Handle<Clear> for Cart {
     type Error = Never;
 
     async fn handle(&mut self, _: Clear, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
-        ctx.delete();
+        ctx.delete(self);
         Ok(())
     }
 }
@@ -133,7 +133,7 @@ impl Handle<Checkout> for Cart {
             items: self.items.clone(),
         };
         ctx.send(Order::at(&order), place);
-        ctx.delete();
+        ctx.delete(self);
         Ok(CheckedOut { order })
     }
 }
@@ -143,7 +143,7 @@ struct Abandoned;
 
 impl OnTimer<Abandoned> for Cart {
     async fn on_timer(&mut self, _: Abandoned, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
-        ctx.delete();
+        ctx.delete(self);
         Ok(())
     }
 }

@@ -281,8 +281,12 @@ fn a_slow_key_is_shown_as_text() {
     let node = tokio.block_on(async {
         let builder = regatta::ClusterNode::builder("a", regatta::Runtime::new(), &identity).expect_nodes(1);
         let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("it starts");
-        let stuck =
-            regatta_entities::Entities::<Stuck>::builder().shards(1).host(&node).await.expect("it hosts");
+        let stuck = regatta_entities::Entities::<Stuck>::builder()
+            .in_memory()
+            .shards(1)
+            .host(&node)
+            .await
+            .expect("it hosts");
         tokio::spawn(async move { stuck.call("<b>ann</b>", ()).await });
         node
     });

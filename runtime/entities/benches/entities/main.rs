@@ -90,7 +90,7 @@ async fn main() {
     }
 
     let without = idle_share().await;
-    host(&nodes, Entities::<Counter<false>>::builder).await;
+    host(&nodes, || Entities::<Counter<false>>::builder().in_memory()).await;
     println!(
         "256 idle shards: {:.2} % of a core for each node; the nodes alone {:.2} %",
         idle_share().await,

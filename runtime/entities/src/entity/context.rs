@@ -9,7 +9,6 @@ use regatta::topic::Topic;
 use regatta::{Bytes, Name, Runtime};
 use serde_bytes::ByteBuf;
 
-#[cfg(doc)]
 use super::Entity;
 use super::new_ids::NewIds;
 use super::outputs::{Output, encode};
@@ -36,8 +35,8 @@ pub struct EntityContext<'a> {
     pub(crate) due_data: Option<ByteBuf>,
     pub(crate) sender: Option<Address<'a>>,
     pub(crate) outputs: Vec<Output>,
-    pub(crate) is_deleted: bool,
-    pub(crate) has_timer_after_delete: bool,
+    /// The encoding of the default that `delete` has left. Another default may differ, for example in the order of a hash map.
+    pub(crate) deleted_state: Option<Vec<u8>>,
     /// Whether the request is a message whose sender gets no reply.
     pub(crate) is_one_way: bool,
     pub(crate) ending: Ending,
@@ -67,8 +66,7 @@ impl<'a> EntityContext<'a> {
             due_data: None,
             sender: None,
             outputs: Vec::new(),
-            is_deleted: false,
-            has_timer_after_delete: false,
+            deleted_state: None,
             is_one_way: false,
             ending: Ending::Commit,
             new_ids: None,
@@ -106,16 +104,16 @@ impl<'a> EntityContext<'a> {
         SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us())
     }
 
-    /// Deletes the state and all timers when this handler returns. Its reply and its events are still sent, and the next
-    /// call meets the default.
+    /// Resets `state` to its default, cancels all timers, and returns the state that the entity had. Write `ctx.delete(self)`.
     ///
-    /// That includes the state and the timers that the handler sets after this call. The node logs a warning if a handler that
-    /// deletes sets a timer afterwards, or leaves a changed state other than the default. To start anew, assign `Self::default()`
-    /// to the state instead.
-    ///
-    /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
-    pub const fn delete(&mut self) {
-        self.is_deleted = true;
+    /// What the handler sets afterwards stays. Its reply and its events are still sent. The store keeps the key and the recent
+    /// replies for ten minutes more, so that no retry takes effect twice.
+    pub fn delete<E: Entity>(&mut self, state: &mut E) -> E {
+        let before = std::mem::take(state);
+        self.deleted_state = Codec::Cbor.encode(state).ok();
+        self.timers.iter_mut().for_each(Timers::clear);
+        self.timer_data.clear();
+        before
     }
 
     /// The value of this type that the [builder](crate::EntitiesBuilder::extension) was given.
@@ -154,7 +152,6 @@ impl<'a> EntityContext<'a> {
         let timers = self.timers.as_mut().expect("only entities with a store have timers");
         timers.insert(name.to_owned(), unix_us_in(self.runtime, delay));
         self.timer_data.remove(name);
-        self.has_timer_after_delete |= self.is_deleted;
         assert!(timers.len() <= TIMERS_MAX, "an entity has at most {TIMERS_MAX} timers");
         assert!(
             name.len() <= TIMER_NAME_BYTES_MAX,

@@ -37,7 +37,8 @@ pub use reply::StoredReply;
 /// A handler can run more than once for a request, and can see changes that a failure then takes back. Only its changes to
 /// `self` and what it does through its [`EntityContext`] happen once, and after the commit. If it panics, they are undone.
 ///
-/// This is the level below [`typed`](crate::typed), in which the compiler checks more. Use it for an entity without a store.
+/// This is the level below [`typed`](crate::typed), in which the compiler checks more. Use it for an entity
+/// [without a store](crate::EntitiesBuilder::in_memory).
 ///
 /// Without a store:
 ///
@@ -72,7 +73,7 @@ pub use reply::StoredReply;
 /// let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?);
 /// let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
 ///
-/// let sessions = Entities::<Session>::builder().host(&node).await?;
+/// let sessions = Entities::<Session>::builder().in_memory().host(&node).await?;
 /// assert_eq!(sessions.call("alice", "/".to_owned()).await?, 1);
 /// assert_eq!(sessions.call("alice", "/help".to_owned()).await?, 2);
 /// # Ok(()) }

@@ -233,7 +233,7 @@ impl<'a, E: Durable> Context<'a, E> {
     ///
     /// impl OnTimer<Abandoned> for Cart {
     ///     async fn on_timer(&mut self, _: Abandoned, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
-    ///         ctx.delete();
+    ///         ctx.delete(self);
     ///         Ok(())
     ///     }
     /// }
@@ -254,15 +254,12 @@ impl<'a, E: Durable> Context<'a, E> {
         self.inner.cancel_timer(<E as Schedules<T>>::NAME)
     }
 
-    /// Resets the state and cancels all timers when this handler returns. Its reply, messages, effects and events are still sent.
+    /// Resets `state` to its default, cancels all timers, and returns the state that the entity had. Write `ctx.delete(self)`.
     ///
-    /// That includes the state and the timers that the handler sets after this call. The node logs a warning if a handler that
-    /// deletes sets a timer afterwards, or leaves a changed state other than the default. To start anew, assign `Self::default()`
-    /// to the state instead.
-    ///
-    /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
-    pub const fn delete(&mut self) {
-        self.inner.delete();
+    /// What the handler sets afterwards stays. Its reply, messages, effects and events are still sent. The store keeps the key and
+    /// the recent replies for ten minutes more, so that no retry takes effect twice.
+    pub fn delete(&mut self, state: &mut E) -> E {
+        self.inner.delete(state)
     }
 
     /// Publishes an event to a topic after the commit, at most once. [`emit`](Self::emit) loses none.

@@ -89,7 +89,6 @@ struct Changes {
     timers: Timers,
     timer_data: TimerData,
     outputs: Vec<Output>,
-    is_deleted: bool,
     is_undone: bool,
 }
 
@@ -306,15 +305,9 @@ impl<E: Durable> TestEntity<E> {
 
     fn commit(&mut self, state: &E, changes: Changes) {
         self.outputs.extend(changes.outputs);
-        if changes.is_deleted {
-            self.state = E::default();
-            self.timers.clear();
-            self.timer_data.clear();
-        } else {
-            self.state = decoded(&encoded(state));
-            self.timers = changes.timers;
-            self.timer_data = changes.timer_data;
-        }
+        self.state = decoded(&encoded(state));
+        self.timers = changes.timers;
+        self.timer_data = changes.timer_data;
     }
 
     fn oldest<T>(&self, read: impl Fn(&Output) -> Option<T>) -> Option<(usize, T)> {
@@ -343,7 +336,6 @@ impl Changes {
             timers: ctx.timers.unwrap_or_default(),
             timer_data: ctx.timer_data,
             outputs: ctx.outputs,
-            is_deleted: ctx.is_deleted,
             is_undone,
         })
     }

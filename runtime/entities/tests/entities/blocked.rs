@@ -111,7 +111,8 @@ impl Entity for Nap {
 #[tokio::test]
 async fn the_only_host_refuses_no_key_that_has_blocked_it() {
     let node = bind("a", Runtime::new(), &identity(), 1);
-    let naps = host(Entities::<Nap>::builder().shards(1).blocked_timeout(Duration::ZERO), &node).await;
+    let naps =
+        host(Entities::<Nap>::builder().in_memory().shards(1).blocked_timeout(Duration::ZERO), &node).await;
     assert_eq!(naps.call("k", 3).await, Ok(()));
     assert_eq!(naps.call("k", 0).await, Ok(()));
 }

@@ -133,8 +133,11 @@ fn an_idle_entity_stops_and_only_a_store_keeps_its_state() {
     for (has_store, count) in [(true, 2), (false, 1)] {
         run(async {
             let node = alone();
-            let builder =
-                if has_store { builder(&Arc::default()) } else { Entities::builder().shards(SHARDS) };
+            let builder = if has_store {
+                builder(&Arc::default())
+            } else {
+                Entities::builder().in_memory().shards(SHARDS)
+            };
             let tallies = host(builder.idle_timeout(Duration::from_millis(40)), &node).await;
 
             assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
@@ -154,7 +157,8 @@ fn at_the_limit_of_entities_a_stored_one_makes_room_and_one_without_a_store_does
         }
         assert_eq!(gauge(&stored, "live").await, 3);
 
-        let tallies = host(Entities::<Tally>::builder().shards(1).entities_max(1), &volatile).await;
+        let tallies =
+            host(Entities::<Tally>::builder().in_memory().shards(1).entities_max(1), &volatile).await;
         assert_eq!(tallies.call("first", Do::Add).await, Ok(1));
         let error = tallies.with_timeout(SHORT).call("second", Do::Add).await.expect_err("there is no room");
         assert_eq!((error.cause(), error.may_have_happened()), (&Cause::Overloaded, false));
@@ -187,7 +191,8 @@ fn calls_wait_at_the_limit_of_bytes_and_go_on_when_a_stuck_entity_is_killed() {
 fn a_stuck_handler_is_reported_until_it_ends_and_without_a_store_no_limit_ends_it() {
     run(async {
         let node = alone();
-        let builder = Entities::<Tally>::builder().shards(1).handler_timeout(Duration::from_millis(1));
+        let builder =
+            Entities::<Tally>::builder().in_memory().shards(1).handler_timeout(Duration::from_millis(1));
         let tallies = host(builder, &node).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
         tallies.with_timeout(SHORT).call("k", Do::Hang(String::new())).await.expect_err("it hangs");
@@ -263,9 +268,11 @@ fn the_calls_that_wait_for_a_stuck_entity_leave_room_for_all_others() {
 #[test]
 fn without_a_store_a_reply_that_is_too_large_leaves_the_state() {
     run(async {
-        let tallies =
-            host(Entities::<Tally>::builder().shards(1).state_bytes_max(1).extension(100_u64), &alone())
-                .await;
+        let tallies = host(
+            Entities::<Tally>::builder().in_memory().shards(1).state_bytes_max(1).extension(100_u64),
+            &alone(),
+        )
+        .await;
         assert!(
             tallies.call("k", Do::AddExtension).await.expect_err("100 takes two bytes").may_have_happened()
         );

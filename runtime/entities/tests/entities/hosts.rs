@@ -79,7 +79,9 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
              correct the address of the wrong database"
         );
         assert!(
-            refusal(Entities::builder().shards(4)).await.contains("this node with 4 shards and no store")
+            refusal(Entities::builder().in_memory().shards(4))
+                .await
+                .contains("this node with 4 shards and no store")
         );
         assert_eq!(
             refusal(builder(&store).shards(4)).await,

@@ -70,7 +70,7 @@ fn an_entity_is_shown_called_stopped_and_deleted_from_a_node_that_hosts_none() {
 fn hot_and_slow_keys_are_listed_and_an_entity_without_a_store_shows_its_state() {
     run(async {
         let node = alone();
-        let tallies = host(Entities::<Tally>::builder().shards(1), &node).await;
+        let tallies = host(Entities::<Tally>::builder().in_memory().shards(1), &node).await;
         for key in (0..500).map(|key| key.to_string()) {
             tallies.call(&key, Do::Add).await.expect("a reply");
         }

@@ -82,7 +82,7 @@ impl Entity for Eraser {
     type Reply = ();
 
     async fn call(&mut self, (): (), ctx: &mut EntityContext<'_>) {
-        ctx.delete();
+        ctx.delete(self);
     }
 }
 
@@ -293,7 +293,7 @@ fn a_deleted_entity_loses_its_state_and_timers_once_and_its_record_later() {
 fn a_handler_reads_the_clock_of_its_runtime_and_deletes_without_a_store_too() {
     run(async {
         let (node, clock) = alone_with_clock();
-        let tallies = host(Entities::<Tally>::builder().shards(1), &node).await;
+        let tallies = host(Entities::<Tally>::builder().in_memory().shards(1), &node).await;
         let before = tallies.call("k", Do::TellTime).await.expect("a reply");
         clock.skip(2 * HOUR);
         assert!(tallies.call("k", Do::TellTime).await.expect("a reply") > before + HOUR.as_secs());

@@ -211,7 +211,7 @@ impl Entity for Tally {
             Do::AddIn(name, delay) => ctx.set_timer(&name, delay),
             Do::Cancel(name) => assert!(ctx.cancel_timer(&name)),
             Do::Clear => *self = Self::default(),
-            Do::Delete => ctx.delete(),
+            Do::Delete => return ctx.delete(self).count,
             Do::TellTime => return ctx.now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs(),
             Do::Hang(_) => std::future::pending().await,
         }

@@ -39,7 +39,7 @@ impl Handle<Claim> for Email {
 impl OnMessage<Release> for Email {
     async fn on_message(&mut self, _: Release, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
         if self.owner.as_deref() == ctx.sender::<User>() {
-            ctx.delete();
+            ctx.delete(self);
         }
         Ok(())
     }

@@ -5,7 +5,6 @@ use std::sync::{Arc, atomic};
 use regatta::server::Codec;
 use regatta::sometimes;
 
-use super::discards::note_discards;
 use super::failure::{Undone, guarded};
 use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
@@ -16,7 +15,7 @@ use crate::host::health::stuck::watched;
 use crate::host::terms::job::ActiveEntity;
 use crate::outbox::{Address, Body, Mark, StoredEvent};
 use crate::protocol::{Answer, Attempt};
-use crate::record::{ChildType, Recall, Record, Timers, WorkId, encode};
+use crate::record::{ChildType, Recall, Record, WorkId, encode};
 use crate::store::{Change, Table, Write};
 
 pub(crate) struct Live<E> {
@@ -262,16 +261,10 @@ impl<E: Entity> Live<E> {
     fn adopt(
         &mut self,
         entity: &ActiveEntity,
-        mut state: E,
+        state: E,
         ctx: &mut EntityContext<'_>,
         source: Option<Source<'_>>,
     ) -> Result<bool, String> {
-        if ctx.is_deleted {
-            note_discards(entity, &self.record, &state, ctx);
-            state = E::default();
-            ctx.timers.iter_mut().for_each(Timers::clear);
-            ctx.timer_data.clear();
-        }
         if ctx.timer_data.iter().any(|(name, data)| self.record.timer_data.get(name) != Some(data)) {
             check_timer_data(&entity.term.host, &ctx.timer_data)?;
         }
@@ -279,7 +272,7 @@ impl<E: Entity> Live<E> {
         let mut has_changed = false;
         if let Some(timers) = ctx.timers.take() {
             let current = encode_within(entity, "state", &state)?;
-            let is_blank = ctx.is_deleted
+            let is_blank = ctx.deleted_state.as_ref() == Some(&current)
                 || self.record.state != current
                     && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == current);
             let mut stored = if is_blank { blank_form(&state) } else { stored_form(entity, &state, current) };

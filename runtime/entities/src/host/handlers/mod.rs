@@ -4,7 +4,6 @@ pub(crate) mod activation;
 mod cbor;
 pub(crate) mod delivery;
 mod digest;
-mod discards;
 pub(crate) mod failure;
 mod known_ids;
 pub(crate) mod live;

@@ -7,7 +7,6 @@ pub(crate) mod outbox_figures;
 pub(crate) mod stuck;
 pub(crate) mod usage;
 
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -29,18 +28,10 @@ pub(crate) struct Health {
     pub(crate) slow_handlers: SlowHandlers,
     pub(crate) blockers: Blockers,
     pub(crate) busiest: Busiest,
-    pub(crate) discards: Discards,
     kind: &'static str,
     runtime: Runtime,
     store_recovered_at: Mutex<Option<Instant>>,
     failure_logged_at: Mutex<Option<Instant>>,
-}
-
-/// How often a handler has set a state or a timer in vain, because it has also deleted its entity.
-#[derive(Default)]
-pub(crate) struct Discards {
-    pub(crate) states: AtomicU64,
-    pub(crate) timers: AtomicU64,
 }
 
 impl Health {
@@ -52,7 +43,6 @@ impl Health {
             slow_handlers: SlowHandlers::default(),
             blockers: Blockers::default(),
             busiest: Busiest::new(runtime.clock().now()),
-            discards: Discards::default(),
             kind,
             runtime: runtime.clone(),
             store_recovered_at: Mutex::default(),

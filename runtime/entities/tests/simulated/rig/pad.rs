@@ -131,7 +131,7 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
             Do::Remind(Some(text)) => ctx.set_timer_with("remind", ms(1_000), text),
             Do::Remind(None) => ctx.set_timer("remind", ms(1_000)),
             Do::Sleep(time) => sleep(time).await,
-            Do::Delete => ctx.delete(),
+            Do::Delete => drop(ctx.delete(self)),
             Do::Call(key, order) => drop(Entities::<Self>::new(ctx.runtime()).call(&key, *order).await),
             Do::All(orders) => {
                 for order in orders {

@@ -135,7 +135,7 @@ impl<T: Message> Topic<T> {
             let cause = cause.bounded().to_string();
             ctx.runtime().refused(Refusal::Event, Some(self.name.as_str()), ctx.pid(), ctx.pid(), &cause);
         };
-        Codec::Cbor.decode(encoded).map_err(refuse).ok()
+        Codec::Cbor.decode_lenient(encoded).map_err(refuse).ok()
     }
 }
 

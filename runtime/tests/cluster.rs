@@ -47,6 +47,7 @@ mod cluster {
     mod tcp;
     mod typed;
     mod unique;
+    mod unknown_fields;
     mod versions;
     mod watch;
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 const RELEASE: u32 = 2;
 
-/// Compatible: a new variant that is not sent yet, even before the old one, and an optional field.
+/// Compatible: a new variant, even before the old one, and an optional field. The next release may use them.
 #[derive(Debug, Serialize, Deserialize)]
 enum Order {
     Return { tickets: u32 },
@@ -25,7 +25,7 @@ struct Payment {
 
 impl shop::Request for Order {
     fn of(tickets: u32) -> Self {
-        Self::Buy { coupon: Some("spring".to_owned()), tickets }
+        Self::Buy { coupon: None, tickets }
     }
 
     fn number(&self) -> u32 {

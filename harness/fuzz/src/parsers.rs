@@ -104,7 +104,7 @@ enum Tagged {
 
 /// Any bytes are a message or an error, and what was read reads the same after it was written.
 pub(crate) fn cbor(input: &[u8]) {
-    drop(Codec::Cbor.decode::<IgnoredAny>(input));
+    drop(Codec::Cbor.decode_lenient::<IgnoredAny>(input));
     drop(Codec::Cbor.decode::<serde_json::Value>(input));
     drop(Codec::decode_from_json::<Shape>(input));
 

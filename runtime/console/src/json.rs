@@ -33,7 +33,7 @@ impl Json {
 
     /// `None` if the bytes are not the CBOR of a message.
     pub(crate) fn from_cbor(cbor: &[u8]) -> Option<Self> {
-        let Text(text) = Codec::Cbor.decode(cbor).ok()?;
+        let Text(text) = Codec::Cbor.decode_lenient(cbor).ok()?;
         Some(Self { text, cbor: cbor.to_vec() })
     }
 

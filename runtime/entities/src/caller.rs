@@ -399,7 +399,7 @@ fn after_error(error: CallError, has_store: bool, shard: impl Fn() -> String) ->
 
 fn decode<E: Entity>(runtime: &Runtime, reply: &[u8]) -> Result<E::Reply, EntityError> {
     Codec::Cbor
-        .decode(reply)
+        .decode_lenient(reply)
         .inspect_err(|error| runtime.note_refusal("reply", E::KIND, error))
         .map_err(|error| EntityError { cause: Cause::BadReply(error), may_have_happened: true })
 }

@@ -19,7 +19,7 @@ use super::cbor::{self, Source};
 /// use regatta::server::Codec;
 /// use serde::{Deserialize, Serialize};
 ///
-/// #[derive(Debug, PartialEq, Deserialize)]
+/// #[derive(Debug, PartialEq, Serialize, Deserialize)]
 /// enum Old {
 ///     Get { key: u32 },
 /// }
@@ -32,6 +32,10 @@ use super::cbor::{self, Source};
 ///
 /// let get = Codec::Cbor.encode(&New::Get { fresh: None, key: 42 })?;
 /// assert_eq!(Codec::Cbor.decode(&get), Ok(Old::Get { key: 42 }));
+///
+/// let fresh = Codec::Cbor.encode(&New::Get { fresh: Some(true), key: 42 })?;
+/// let refused = Codec::Cbor.decode::<Old>(&fresh).unwrap_err();
+/// assert_eq!(refused.to_string(), "in `Get`: unknown field `fresh`, whose value would be lost");
 ///
 /// let clear = Codec::Cbor.encode(&New::Clear)?;
 /// let refused = Codec::Cbor.decode::<Old>(&clear).unwrap_err();
@@ -61,13 +65,26 @@ impl Codec {
         }
     }
 
-    /// Decodes a message. The bytes may be anything.
+    /// Decodes a request or a stored value. The bytes may be anything.
+    ///
+    /// # Errors
+    /// The bytes are not such a message, are nested too deeply, or go on after it. In CBOR, also if they have a field that `T`
+    /// does not know, unless its value is `None`, false, zero or empty, or `T` has declared it as [`Discarded`](super::Discarded).
+    pub fn decode<T: Serialize + DeserializeOwned>(self, bytes: &[u8]) -> Result<T, CodecError> {
+        match self {
+            Self::Cbor => cbor::decode(bytes, Source::Value).map_err(CodecError::new),
+            Self::Postcard => decode_postcard(bytes),
+        }
+    }
+
+    /// Decodes a reply or an event, and skips the fields that `T` does not know. Its sender has already acted, so a refusal
+    /// would save nothing.
     ///
     /// # Errors
     /// The bytes are not such a message, are nested too deeply, or go on after it.
-    pub fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, CodecError> {
+    pub fn decode_lenient<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, CodecError> {
         match self {
-            Self::Cbor => cbor::decode(bytes, Source::Value).map_err(CodecError::new),
+            Self::Cbor => cbor::decode_lenient(bytes, Source::Value).map_err(CodecError::new),
             Self::Postcard => decode_postcard(bytes),
         }
     }
@@ -77,7 +94,7 @@ impl Codec {
     ///
     /// # Errors
     /// As [`decode`](Self::decode).
-    pub fn decode_from_json<T: DeserializeOwned>(cbor: &[u8]) -> Result<T, CodecError> {
+    pub fn decode_from_json<T: Serialize + DeserializeOwned>(cbor: &[u8]) -> Result<T, CodecError> {
         cbor::decode(cbor, Source::Json).map_err(CodecError::new)
     }
 }

@@ -74,7 +74,9 @@ pub(super) fn request<S: Server, T: Message>(request: &RemoteRequest) -> Option<
     let source = if is_from_operator { Source::Json } else { Source::Value };
     // Programs expect a plain `BadRequest` of postcard, and of servers with their own encoding.
     let tells_cause = is_from_operator || is_marked && !is_custom;
-    let decoded = decode::<S, T>(&request.body, is_custom, source);
+    let decoded = decode::<S, T>(&request.body, is_custom, |bytes| {
+        cbor::decode(bytes, source).map_err(CodecError::new)
+    });
     decoded.map_err(|cause| refuse_request(request, type_name::<S>(), &cause, tells_cause)).ok()
 }
 
@@ -98,7 +100,7 @@ pub(super) fn read_reply<S: Server>(
     server: Pid,
     reply: &Encoded,
 ) -> Result<S::Reply, CallError> {
-    decode::<S, _>(reply, has_override::<S>(), Source::Value).map_err(|cause| {
+    decode::<S, _>(reply, has_override::<S>(), |bytes| Codec::Cbor.decode_lenient(bytes)).map_err(|cause| {
         let cause = cause.bounded();
         let caller = Pid::new(rt.incarnation(), caller);
         rt.refused(Refusal::Reply, Some(type_name::<S>()), server, caller, &cause.to_string());
@@ -145,10 +147,10 @@ fn encode<S: Server, T: Serialize>(
 fn decode<S: Server, T: DeserializeOwned>(
     body: &Encoded,
     is_custom: bool,
-    source: Source,
+    from_cbor: impl FnOnce(&[u8]) -> Result<T, CodecError>,
 ) -> Result<T, CodecError> {
     match (body.encoding, is_custom) {
-        (Some(Encoding::Cbor), false) => cbor::decode(&body.bytes, source).map_err(CodecError::new),
+        (Some(Encoding::Cbor), false) => from_cbor(&body.bytes),
         (None, _) | (Some(Encoding::Custom), true) => S::decode(&body.bytes),
         (Some(_), true) => {
             Err(CodecError::new("the receiver has its own `encode` or `decode`, and the sender has not"))

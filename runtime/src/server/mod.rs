@@ -22,6 +22,7 @@
 // | File | Its job |
 // |---|---|
 // | `reference` | `ServerRef`, and how a server is found |
+// | `discarded` | a field that a type drops on purpose |
 // | `scratch` | the buffer of small encoded bodies |
 // | `start`, `run` | starting and stopping a server, and its process |
 // | `starting` | a start that is under way, and what its failure means to a supervisor |
@@ -36,6 +37,7 @@
 mod call;
 mod cbor;
 mod codec;
+mod discarded;
 mod encoding;
 mod error;
 mod forward;
@@ -62,6 +64,7 @@ use serde::de::DeserializeOwned;
 
 pub use call::CALL_TIMEOUT;
 pub use codec::{Codec, CodecError, LocalOnly};
+pub use discarded::Discarded;
 pub use error::{CallError, StartError};
 pub(crate) use global::is_lost_name;
 pub use reference::{ServerAddress, ServerRef};

@@ -88,9 +88,9 @@ fn fields_can_be_reordered_and_optional_ones_added_and_removed() {
     both_ways(POINT, Swapped { y: 2, x: 1 });
     both_ways(POINT, Optional { z: None, x: 1, tags: Vec::new(), y: 2 });
     both_ways(Ask::Put { key: 1, value: 2 }, New::Put { ttl: None, value: 2, key: 1 });
-    assert_eq!(read(&Optional { z: Some(3), x: 1, tags: vec!["a".to_owned()], y: 2 }), Ok(POINT));
+    refused::<Point>(&Optional { z: Some(3), x: 1, tags: Vec::new(), y: 2 }, "unknown field `z`");
 
-    assert_eq!(read(&Required { x: 1, y: 2, z: 3 }), Ok(POINT));
+    refused::<Point>(&Required { x: 1, y: 2, z: 3 }, "unknown field `z`");
     refused::<Required>(&POINT, "missing field `z`");
     both_ways(POINT, Strict { x: 1, y: 2, z: None });
     refused::<Strict>(&Optional { z: None, x: 1, tags: Vec::new(), y: 2 }, "unknown field `tags`");
@@ -187,7 +187,7 @@ fn a_change_that_leaves_no_trace_in_the_message_is_not_noticed() {
         #[serde(untagged)] enum New { Count(u32), Key(u32), Pair(Point), Ratio(f32) }
         enum Swapped { Move(/* y */ u8, /* x */ u8) }
     }
-    assert_eq!(read(&Note { note: Some(1) }), Ok(Comment { comment: None }));
+    assert_eq!(read(&Note { note: Some(0) }), Ok(Comment { comment: None }));
     assert_eq!(read(&Old::Key(1)), Ok(New::Count(1)));
     assert_eq!(read(&Old::Pair(1, 2)), Ok(New::Pair(POINT)));
     assert_eq!(read(&0.1_f64), Ok(New::Ratio(0.1)));
@@ -297,7 +297,8 @@ fn what_is_nested_too_deeply_is_neither_written_nor_read() {
     assert_eq!(error.to_string(), "it is nested more than 128 levels deep");
 
     fn too_deep<T: DeserializeOwned + Debug>(codec: Codec, start: &[u8], level: &[u8]) {
-        let error = codec.decode::<T>(&[start, &level.repeat(200_000)].concat()).expect_err("it is too deep");
+        let error =
+            codec.decode_lenient::<T>(&[start, &level.repeat(200_000)].concat()).expect_err("it is too deep");
         assert!(error.to_string().contains("it is nested"), "{error}");
     }
     messages! {

@@ -63,7 +63,7 @@ echo!(Plain);
 echo!(Compact const CODEC: Codec = Codec::Postcard;);
 echo!(Refusing
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-        if bytes == [13] { Err(CodecError::new("unlucky")) } else { Codec::Postcard.decode(bytes) }
+        if bytes == [13] { Err(CodecError::new("unlucky")) } else { Codec::Postcard.decode_lenient(bytes) }
     }
 );
 echo!(Rounding
@@ -104,7 +104,7 @@ fn builds_with_different_types_call_each_other_or_learn_why_not() {
         assert_eq!(old.runtime().call(&on_new, Old::Get(42)).await, Ok(Old::Get(42)));
         // On a stream of its own, and within the limit only if a byte takes one byte.
         let store = |note| New::Store { note, data: vec![0xff; 1_000_000] };
-        assert!(new.runtime().call(&on_old, store(Some("new".to_owned()))).await == Ok(store(None)));
+        assert!(new.runtime().call(&on_old, store(None)).await == Ok(store(None)));
 
         let error =
             new.runtime().call(&on_old, New::Reserve(5)).await.expect_err("the old build has no such call");
@@ -117,6 +117,35 @@ fn builds_with_different_types_call_each_other_or_learn_why_not() {
         assert_eq!(errors(new.runtime()), [("bad_request", 1)]);
         assert_eq!(new.runtime().call_stats().latency_count(), 3);
     });
+}
+
+#[test]
+fn a_request_with_an_unknown_field_is_refused_and_a_reply_with_one_is_read() {
+    logged(|log| async move {
+        let (new, old) = pair().await;
+        let noted = || New::Store { note: Some("fragile".to_owned()), data: vec![1] };
+        let on_old = start::<Echo<Old>, Echo<New>>(old.runtime()).await;
+
+        let cause = "in `Store`: unknown field `note`, whose value would be lost";
+        let error = new.runtime().call(&on_old, noted()).await.expect_err("the note would be ignored");
+        assert_eq!(error, CallError::UnreadableRequest(CodecError::new(cause)));
+        assert!(!error.may_have_happened());
+        new.runtime().cast(&on_old, noted()).await.expect("it is sent");
+        // A call from the same sender arrives after the cast.
+        new.runtime().call(&on_old, New::Get(1, None)).await.expect("a reply");
+        assert_eq!(old.runtime().stats().refused_typed, 2);
+        log.has(&["refused a call", cause]).await;
+
+        let replies_as_old = start::<Echo<New>, Echo<New, Old>>(old.runtime()).await;
+        assert_eq!(new.runtime().call(&replies_as_old, noted()).await, Ok(Old::Store { data: vec![1] }));
+    });
+}
+
+/// Only so that a caller can expect the old type as the reply.
+impl From<New> for Old {
+    fn from(_: New) -> Self {
+        unreachable!("no such server runs")
+    }
 }
 
 #[test]

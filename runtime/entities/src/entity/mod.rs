@@ -18,7 +18,6 @@ use std::cmp::Ordering;
 
 use regatta::server::{Codec, CodecError, Message};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 pub use context::EntityContext;
 pub(crate) use context::{Ending, Event, Extensions};
@@ -113,7 +112,8 @@ pub trait Entity: Message + Default {
     }
 
     /// Reads state of an earlier [version](Self::VERSION). The default decodes it as the current type, which is enough for
-    /// new fields that are an `Option` or have `#[serde(default)]`.
+    /// new fields that are an `Option` or have `#[serde(default)]`. It [refuses](StoredState::decode) a state with a value in a field
+    /// that was removed or renamed.
     ///
     /// ```
     /// # use regatta_entities::{Entity, EntityContext, StoredState};
@@ -123,7 +123,7 @@ pub trait Entity: Message + Default {
     ///     cents: u64,
     /// }
     ///
-    /// #[derive(Deserialize)]
+    /// #[derive(Serialize, Deserialize)]
     /// struct InEuros {
     ///     euros: u64,
     /// }
@@ -194,8 +194,9 @@ impl StoredState<'_> {
     /// Decodes it.
     ///
     /// # Errors
-    /// It is not a `T`.
-    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, CodecError> {
+    /// It is not a `T`, or it has a value in a field that `T` does not know. To drop such a value, give `T` the field, for example
+    /// as [`Discarded`](regatta::server::Discarded).
+    pub fn decode<T: Message>(&self) -> Result<T, CodecError> {
         Codec::Cbor.decode(self.bytes)
     }
 

@@ -127,7 +127,7 @@ impl AnyProjection {
             version: P::VERSION,
             reset: P::reset,
             state: |key, stored| Ok(P::state(key, stored.read()?)),
-            event: |key, event| match Codec::Cbor.decode(event) {
+            event: |key, event| match Codec::Cbor.decode_lenient(event) {
                 Ok(event) => Ok(P::event(key, event)),
                 Err(error) => Err(format!("has an event that cannot be read: {error}")),
             },

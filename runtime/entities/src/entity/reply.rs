@@ -125,7 +125,7 @@ impl StoredReply {
 
     fn decode<Q: Message, R: Message>(&self) -> Option<(Q, Result<R, EffectError>)> {
         let decoded = Codec::Cbor.decode(&self.request).and_then(|request| match &self.reply {
-            Ok(reply) => Ok((request, Ok(Codec::Cbor.decode(reply)?))),
+            Ok(reply) => Ok((request, Ok(Codec::Cbor.decode_lenient(reply)?))),
             Err(reason) => {
                 Ok((request, Err(EffectError { reason: reason.clone(), is_cancelled: self.is_cancellation })))
             }

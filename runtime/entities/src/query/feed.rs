@@ -150,7 +150,7 @@ impl<E: Emits> Feed<E> {
         }
 
         let (_, stored) = &mut self.events[0];
-        let event = Codec::Cbor.decode(&stored.body).map_err(|error| {
+        let event = Codec::Cbor.decode_lenient(&stored.body).map_err(|error| {
             let key = stored.entity.escape_debug();
             QueryError::Entity(format!("the {} `{key}` has an event that cannot be read: {error}", E::KIND))
         })?;

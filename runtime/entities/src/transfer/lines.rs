@@ -152,7 +152,7 @@ pub(super) fn read_head(lines: &mut impl BufRead) -> Result<Head, TransferError>
 
 /// The state of a record as JSON. One that is nested deeply is left out, because its line could not be read again.
 pub(super) fn view(record: &[u8]) -> Option<Value> {
-    let state: Value = Codec::Cbor.decode(&Record::decode(record).ok()?.state).ok()?;
+    let state: Value = Codec::Cbor.decode_lenient(&Record::decode(record).ok()?.state).ok()?;
     serde_json::from_str::<Value>(&format!("[{state}]")).is_ok().then_some(state)
 }
 

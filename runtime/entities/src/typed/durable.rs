@@ -27,7 +27,8 @@ pub trait Durable: Handlers + Message + Default {
     type Event: Message;
 
     /// Reads state of an earlier [version](Self::VERSION). The default decodes it as the current type, which is enough for
-    /// new fields that are an `Option` or have `#[serde(default)]`.
+    /// new fields that are an `Option` or have `#[serde(default)]`. It [refuses](StoredState::decode) a state with a value in a field
+    /// that was removed or renamed.
     ///
     /// ```
     /// # use regatta::server::CodecError;
@@ -39,7 +40,7 @@ pub trait Durable: Handlers + Message + Default {
     ///     cents: u64,
     /// }
     ///
-    /// #[derive(Deserialize)]
+    /// #[derive(Serialize, Deserialize)]
     /// struct InEuros {
     ///     euros: u64,
     /// }
@@ -90,7 +91,7 @@ pub trait Durable: Handlers + Message + Default {
     ///     type Event = Never;
     ///
     ///     fn to_previous_version(&self) -> Option<impl Serialize> {
-    ///         // Version 1 ignores the field, which loses nothing while it is 0.
+    ///         // Version 1 accepts a field that it does not know while that field is 0.
     ///         (self.spent == 0).then_some(self)
     ///     }
     /// }

@@ -141,7 +141,7 @@ pub(super) fn clash_of_forms<E: Durable>() -> Option<&'static str> {
 
     let is_read = |name: &&str| {
         let named = Codec::Cbor.encode(&BTreeMap::from([(name, ())]));
-        named.and_then(|bytes| Codec::Cbor.decode::<E::EarlierCall>(&bytes)).is_ok()
+        named.and_then(|bytes| Codec::Cbor.decode_lenient::<E::EarlierCall>(&bytes)).is_ok()
     };
     E::NAMES.iter().copied().find(|name| earlier.0.contains(name) || is_read(name))
 }

@@ -33,7 +33,7 @@ impl Entity for Cents {
     }
 
     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-        #[derive(Deserialize)]
+        #[derive(Serialize, Deserialize)]
         struct First {
             count: u64,
         }
@@ -72,9 +72,12 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
     });
 }
 
-/// A version of `Tally` without its fields, so every state reads as the default.
+/// A version of `Tally` that discards its fields, so every state reads as the default.
 #[derive(Default, Serialize, Deserialize)]
-struct Eraser {}
+struct Eraser {
+    #[serde(flatten)]
+    all: regatta::server::Discarded,
+}
 
 impl Entity for Eraser {
     const KIND: &'static str = "tally";

@@ -101,7 +101,7 @@ fn read(end: CallEnd) -> Report {
     let failed = |reason| Err(StartError::Init(reason).into());
     let unknown = || failed(ExitReason::custom("its reason was too large or could not be read"));
     match end {
-        CallEnd::Reply(reply) => Codec::Cbor.decode(&reply.bytes).unwrap_or_else(|_| unknown()),
+        CallEnd::Reply(reply) => Codec::Cbor.decode_lenient(&reply.bytes).unwrap_or_else(|_| unknown()),
         CallEnd::Down(reason) => failed(reason),
         CallEnd::Refused(_) | CallEnd::ReplyError(_) => unknown(),
     }

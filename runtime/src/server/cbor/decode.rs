@@ -6,11 +6,11 @@ use serde::de::{
     DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, Expected, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
-use serde::{Deserializer, forward_to_deserialize_any};
+use serde::{Deserializer, Serialize, forward_to_deserialize_any};
 
-use super::DEPTH_MAX;
 use super::error::{Error, Result};
 use super::item::{Input, Item, Length};
+use super::{DEPTH_MAX, encode, unknown};
 
 /// What the bytes were made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,24 +21,44 @@ pub(in crate::server) enum Source {
     Json,
 }
 
-/// Decodes a value that takes up all of `bytes`.
-pub(in crate::server) fn decode<T: DeserializeOwned>(bytes: &[u8], source: Source) -> Result<T> {
-    let mut decoder = Decoder { input: Input(bytes), depth: 0, source };
-    let value = T::deserialize(&mut decoder)?;
-
-    match decoder.input.0.len() {
-        0 => Ok(value),
-        left => Err(Error::new(format_args!("{left} bytes are left over"))),
+/// Decodes a value that takes up all of `bytes`, and refuses an unknown field that is not blank.
+pub(in crate::server) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], source: Source) -> Result<T> {
+    let mut decoder = Decoder::new(bytes, source);
+    let value = decoder.whole()?;
+    if decoder.may_have_dropped {
+        // If the value cannot be encoded, the probes alone decide.
+        let kept = encode(&value).unwrap_or_default();
+        unknown::check(bytes, &kept, &|probed| decode_lenient::<T>(probed, source).is_ok())?;
     }
+    Ok(value)
+}
+
+/// Decodes a value that takes up all of `bytes`, and skips its unknown fields.
+pub(in crate::server) fn decode_lenient<T: DeserializeOwned>(bytes: &[u8], source: Source) -> Result<T> {
+    Decoder::new(bytes, source).whole()
 }
 
 struct Decoder<'de> {
     input: Input<'de>,
     depth: usize,
     source: Source,
+    /// Whether the type has skipped a value, or has taken fields to read them later.
+    may_have_dropped: bool,
 }
 
 impl<'de> Decoder<'de> {
+    const fn new(bytes: &'de [u8], source: Source) -> Self {
+        Self { input: Input(bytes), depth: 0, source, may_have_dropped: false }
+    }
+
+    fn whole<T: DeserializeOwned>(&mut self) -> Result<T> {
+        let value = T::deserialize(&mut *self)?;
+        match self.input.0.len() {
+            0 => Ok(value),
+            left => Err(Error::new(format_args!("{left} bytes are left over"))),
+        }
+    }
+
     /// Calls `read` one level deeper.
     #[inline]
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -156,11 +176,26 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             Item::List(len) | Item::Fields(len) => {
                 self.content(Shape::Any, len, |list| visitor.visit_seq(list))
             }
-            Item::Map(len) => self.content(Shape::Any, len, |map| visitor.visit_map(map)),
+            Item::Map(len) => {
+                self.may_have_dropped |= len != Some(0);
+                self.content(Shape::Any, len, |map| visitor.visit_map(map))
+            }
         }
     }
 
-    forward_to_deserialize_any!(unit unit_struct identifier ignored_any);
+    /// Only a struct with `flatten` reads its names through this.
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.may_have_dropped = true;
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let mut ahead = self.input;
+        self.may_have_dropped |= !ahead.item()?.is_blank();
+        self.deserialize_any(visitor)
+    }
+
+    forward_to_deserialize_any!(unit unit_struct);
     integers!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128);
     integers!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128);
 
@@ -308,18 +343,7 @@ impl Content<'_, '_> {
     /// Whether another element or entry follows.
     #[inline]
     fn advance(&mut self) -> bool {
-        match &mut self.left {
-            Some(0) => false,
-            Some(left) => {
-                *left -= 1;
-                true
-            }
-            None if self.decoder.input.skip(marker::BREAK) => {
-                self.left = Some(0);
-                false
-            }
-            None => true,
-        }
+        self.decoder.input.advance_in(&mut self.left)
     }
 
     #[inline]
@@ -528,15 +552,14 @@ fn left_over() -> Error {
 mod tests {
     use std::fmt::Debug;
 
-    use serde::{Deserialize, Serialize};
+    use serde::Deserialize;
 
-    use super::super::encode;
     use super::*;
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     struct Wrapped<T>(T);
 
-    fn convert<T: DeserializeOwned>(value: &impl Serialize) -> Result<T> {
+    fn convert<T: Serialize + DeserializeOwned>(value: &impl Serialize) -> Result<T> {
         decode(&encode(value)?, Source::Value)
     }
 
@@ -576,7 +599,7 @@ mod tests {
 
     #[test]
     fn endless_wrappers_around_a_byte_are_refused() {
-        #[derive(Debug, PartialEq, Deserialize)]
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
         struct Endless(Option<Box<Self>>);
 
         let error = convert::<Vec<Endless>>(&[1_u8; 8]).expect_err("no level holds a number");

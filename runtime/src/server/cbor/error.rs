@@ -34,10 +34,14 @@ impl Error {
     /// Notes that the problem lies within this field or variant.
     #[cold]
     pub(super) fn within(mut self, name: &str) -> Self {
+        self.add_parent(name);
+        self
+    }
+
+    pub(super) fn add_parent(&mut self, name: &str) {
         if self.0.path.len() < PATH_MAX {
             self.0.path.push(name.to_owned());
         }
-        self
     }
 }
 

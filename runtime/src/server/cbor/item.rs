@@ -35,6 +35,18 @@ pub(super) enum Item<'de> {
 pub(super) type Length = Option<usize>;
 
 impl Item<'_> {
+    /// Whether it is `None`, false, zero or empty. A list or a map that a break ends does not show that yet.
+    pub(super) fn is_blank(&self) -> bool {
+        match *self {
+            Self::Null | Self::Bool(false) | Self::Unsigned(0) | Self::BigUnsigned(0) => true,
+            Self::Text("") | Self::Bytes([]) | Self::Packed([]) => true,
+            Self::List(Some(0)) | Self::Map(Some(0)) => true,
+            Self::F32(number) => number == 0.0,
+            Self::F64(number) => number == 0.0,
+            _ => false,
+        }
+    }
+
     /// What an error calls it.
     pub(super) fn unexpected(&self) -> Unexpected<'_> {
         match *self {
@@ -145,6 +157,23 @@ impl<'de> Input<'de> {
         let item = ahead.tagged().ok().filter(wanted)?;
         *self = ahead;
         Some(item)
+    }
+
+    /// Whether another element or entry follows, in a list or a map of which so many are `left`.
+    #[inline]
+    pub(super) fn advance_in(&mut self, left: &mut Length) -> bool {
+        match left {
+            Some(0) => false,
+            Some(left) => {
+                *left -= 1;
+                true
+            }
+            None if self.skip(marker::BREAK) => {
+                *left = Some(0);
+                false
+            }
+            None => true,
+        }
     }
 
     /// Reads the next byte if it is this one.

@@ -8,6 +8,7 @@
 //! | `encode` | from a value to bytes |
 //! | `item` | from bytes to items |
 //! | `decode` | from items to a value |
+//! | `unknown` | which field a value has lost on that way |
 //! | `error` | what is wrong, and in which field |
 //!
 //! # Invariants
@@ -20,9 +21,11 @@ mod decode;
 mod encode;
 mod error;
 mod item;
+mod unknown;
 
-pub(super) use decode::{Source, decode};
+pub(super) use decode::{Source, decode, decode_lenient};
 pub(super) use encode::{encode, encode_into};
+pub(super) use unknown::PROBE;
 
 /// Levels of nesting. Each list, map, struct, `Some` and variant with content is one.
 const DEPTH_MAX: usize = 128;

@@ -106,7 +106,12 @@ fn a_value_is_decoded_whole_or_not_at_all() {
             }
 
             let newer = New::Put { extra: Some(value), key: 7 };
-            assert_eq!(convert(&newer), Ok(Old::Put { key: 7 }), "an unknown field is skipped");
+            let bytes = Codec::Cbor.encode(&newer).expect("it can be encoded");
+            assert_eq!(
+                Codec::Cbor.decode_lenient(&bytes),
+                Ok(Old::Put { key: 7 }),
+                "a reply skips an unknown field"
+            );
         }
     });
 }
@@ -251,12 +256,12 @@ fn numbers() -> Vec<i128> {
     edges.into_iter().flat_map(|edge| [edge, -edge]).flat_map(|edge| [edge - 1, edge, edge + 1]).collect()
 }
 
-fn convert<T: DeserializeOwned>(value: &impl Serialize) -> Result<T, CodecError> {
+fn convert<T: Serialize + DeserializeOwned>(value: &impl Serialize) -> Result<T, CodecError> {
     Codec::Cbor.decode(&Codec::Cbor.encode(value)?)
 }
 
 #[track_caller]
-fn assert_reads_as<T: DeserializeOwned + PartialEq + Debug>(
+fn assert_reads_as<T: Serialize + DeserializeOwned + PartialEq + Debug>(
     value: impl Serialize + Debug,
     expected: Option<T>,
 ) {

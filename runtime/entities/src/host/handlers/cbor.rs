@@ -19,19 +19,6 @@ impl<'a> Item<'a> {
         Self::take(&mut bytes)
     }
 
-    /// Whether it is `null`, `false`, zero or empty, or is a struct with only such fields.
-    pub(super) fn is_blank(&self) -> bool {
-        match self {
-            Self::Plain([ZERO | FALSE | NULL]) => true,
-            Self::Plain([FLOAT_16..=FLOAT_64, bits @ ..]) => bits.iter().all(|byte| *byte == 0),
-            Self::Plain(_) => false,
-            Self::Bytes(content) | Self::Text(content) => content.is_empty(),
-            Self::Tagged(_, item) => item.is_blank(),
-            Self::List(items) => items.is_empty(),
-            Self::Map(entries) => entries.iter().all(|(_, value)| value.is_blank()),
-        }
-    }
-
     fn take(input: &mut &'a [u8]) -> Option<Self> {
         let first = *input.first()?;
         let extra_bytes = match first & 0x1f {
@@ -88,10 +75,3 @@ const MAP: u8 = 5;
 const TAG: u8 = 6;
 const INDEFINITE: u8 = 31;
 const BREAK: u8 = 0xff;
-
-// First bytes of plain items.
-const ZERO: u8 = 0;
-const FALSE: u8 = 0xf4;
-const NULL: u8 = 0xf6;
-const FLOAT_16: u8 = 0xf9;
-const FLOAT_64: u8 = 0xfb;

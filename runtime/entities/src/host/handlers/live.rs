@@ -9,7 +9,7 @@ use super::failure::{Undone, guarded};
 use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
 use super::recording::{self, Handling};
-use super::versions::{blank_form, is_in, note_dropped_field, stored_form};
+use super::versions::{blank_form, is_in, stored_form};
 use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::health::stuck::watched;
 use crate::host::terms::job::ActiveEntity;
@@ -245,9 +245,7 @@ impl<E: Entity> Live<E> {
         // A migration, or the order of a hash map, is no change that a read should store.
         let current =
             Codec::Cbor.encode(&state).map_err(|error| format!("cannot encode its state: {error}"))?;
-        if self.record.version == E::VERSION {
-            note_dropped_field(entity, &self.record.state, &current);
-        } else {
+        if self.record.version != E::VERSION {
             check_readable::<E>(&current)?;
         }
 

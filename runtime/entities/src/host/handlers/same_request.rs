@@ -6,7 +6,11 @@ use super::cbor::Item;
 
 /// Compares them as this build reads them, so a field that one of them lacks counts as its default.
 pub(crate) fn is_same_request<T: Message>(one: &[u8], other: &[u8]) -> bool {
-    let normal = |bytes| Codec::Cbor.encode(&Codec::Cbor.decode::<T>(bytes).ok()?).ok();
+    let normal = |bytes: &[u8]| match Codec::Cbor.decode::<T>(bytes) {
+        Ok(request) => Codec::Cbor.encode(&request).ok(),
+        // A field that only a later build knows still tells two requests apart.
+        Err(_) => Codec::Cbor.decode_lenient::<T>(bytes).ok().map(|_| bytes.to_vec()),
+    };
     let (Some(one), Some(other)) = (normal(one), normal(other)) else { return false };
     Item::of(&one).is_some_and(|one| Some(one) == Item::of(&other))
 }
@@ -46,6 +50,14 @@ mod tests {
             &cbor(&New { cents: 30, note: Some(String::new()), ..New::default() })
         ));
         assert!(!is_same_request::<New>(&[0xff], &[0xfe]));
+    }
+
+    #[test]
+    fn a_field_that_this_build_does_not_know_counts() {
+        let with = |note: &str| cbor(&New { cents: 30, note: Some(note.to_owned()), ..New::default() });
+        assert!(is_same_request::<Old>(&with("tea"), &with("tea")));
+        assert!(!is_same_request::<Old>(&with("tea"), &with("rum")));
+        assert!(!is_same_request::<Old>(&with("tea"), &cbor(&Old { cents: 30 })));
     }
 
     #[test]

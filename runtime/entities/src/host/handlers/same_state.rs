@@ -10,7 +10,8 @@ use serde::de::DeserializeOwned;
 use super::digest::Digest;
 
 pub(super) fn is_same_state<T: Serialize + DeserializeOwned>(one: &[u8], other: &[u8]) -> bool {
-    one == other || are_alike(one, other, |bytes| Digest::of(&Codec::Cbor.decode::<T>(bytes).ok()?).ok())
+    one == other
+        || are_alike(one, other, |bytes| Digest::of(&Codec::Cbor.decode_lenient::<T>(bytes).ok()?).ok())
 }
 
 fn are_alike(one: &[u8], other: &[u8], read: fn(&[u8]) -> Option<Digest>) -> bool {

@@ -200,7 +200,7 @@ pub(super) mod prepared {
         type Event = Amount;
 
         fn to_previous_version(&self) -> Option<impl Serialize> {
-            // Version 1 ignores the new field, which loses nothing while it is 0.
+            // Version 1 accepts a field that it does not know while that field is 0.
             (self.tips == 0).then_some(self)
         }
     }

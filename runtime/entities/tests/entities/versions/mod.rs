@@ -1,6 +1,7 @@
 //! Changes of a state, a message and an event, as `docs/VERSIONS.md` has them. Each release of a kind is another Rust type.
 
 mod accounts;
+mod fields;
 mod parked;
 mod rollout;
 mod states;

@@ -250,37 +250,11 @@ fn a_release_that_prepares_the_next_change_finishes_the_last_and_can_be_rolled_b
     });
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Menu {
-    prices: Vec<InEuros>,
-}
-
-#[test]
-fn a_value_in_a_field_that_the_build_lacks_is_counted_unless_it_is_blank() {
-    run(async {
-        let mut deployment = Deployment::new();
-        let menus = deployment.deploy(Service::new().entity::<First<Value>>()).await.kind::<First<Value>>();
-        let blanks = json!({ "a": null, "b": false, "c": 0, "d": 0.0, "e": "", "f": [] });
-        for (key, menu) in [
-            ("blank", json!({ "prices": [{ "euros": 1, "new": 0 }], "new": blanks })),
-            ("outer", json!({ "prices": [], "new": "text" })),
-            ("inner", json!({ "prices": [{ "euros": 1, "new": 0 }, { "euros": 2, "new": [0] }] })),
-        ] {
-            menus.call(key, Some(menu)).await.expect("a reply");
-        }
-
-        let client = deployment.deploy(Service::new().entity::<First<Menu>>()).await;
-        for (key, counted) in [("blank", 0), ("outer", 1), ("inner", 2)] {
-            assert!(read::<Menu>(&client, key).await.is_some(), "the state is not refused");
-            assert_eq!(deployment.node().runtime().stats().refused_typed, counted, "{key}");
-        }
-    });
-}
-
 #[test]
 fn the_manual_shows_the_code_of_these_tests() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let tests = words(concat!(include_str!("accounts.rs"), include_str!("states.rs")));
+    let tests =
+        words(concat!(include_str!("accounts.rs"), include_str!("fields.rs"), include_str!("states.rs")));
     let blocks = include_str!("../../../../../docs/VERSIONS.md").split("```").skip(1).step_by(2);
 
     let quotes: Vec<_> = blocks.filter_map(|block| block.strip_prefix("rust,ignore\n")).collect();

@@ -27,6 +27,24 @@ pub trait Folder: Debug + Send + Sync {
 
     /// The names of the files, in any order.
     fn names(&self) -> Operation<'_, Vec<String>>;
+
+    /// Opens the place for the mark of a journal. A device needs none if no other program can use it, it damages no durable
+    /// byte, and it tears only the end of an append.
+    fn mark_store<'a>(&'a self, _journal: &'a str) -> Operation<'a, Option<Box<dyn MarkStore>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+}
+
+/// Holds a few bytes beside a journal. While it is open, no other program can open it.
+pub trait MarkStore: Debug + Send + Sync {
+    /// The bytes, which are none at first.
+    fn read(&self) -> Operation<'_, Vec<u8>>;
+
+    /// Overwrites the bytes. A crash leaves these, or any that were written since the last sync or made durable by it.
+    fn write(&self, bytes: Vec<u8>) -> Operation<'_, ()>;
+
+    /// Makes the bytes durable.
+    fn sync(&self) -> Operation<'_, ()>;
 }
 
 /// An open file.

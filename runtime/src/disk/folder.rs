@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::device::{File, Folder};
+use super::device::{File, Folder, MarkStore};
 use super::real::RealFolder;
 
 /// A folder of files that survive a restart. Clones share the folder.
@@ -21,7 +21,7 @@ impl DataFolder {
     /// Opens a folder of the file system, and creates it and its parents if they do not exist. This blocks; all other
     /// operations run on tokio's threads for blocking work.
     ///
-    /// Open a folder once, and clone it. Nothing keeps another program from using it at the same time.
+    /// Open a folder once, and clone it. Only a [`Journal`](super::Journal) is locked against other programs.
     ///
     /// # Errors
     /// The folder cannot be created or opened.
@@ -77,6 +77,10 @@ impl DataFolder {
         names.retain(|name| is_valid(name));
         names.sort_unstable();
         Ok(names)
+    }
+
+    pub(super) async fn mark_store(&self, journal: &str) -> io::Result<Option<Box<dyn MarkStore>>> {
+        self.0.mark_store(checked(journal)?).await
     }
 }
 

@@ -1,18 +1,22 @@
 //! A file of records that survives crashes whole.
-//!
-//! The file is [`HEADER`], and then for each record its length, a CRC-32 of that length and the record, and the record. Both
-//! numbers have four bytes, the lowest first.
 
 use std::io;
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 
+use super::device::MarkStore;
 use super::folder::{DataFile, DataFolder};
+use super::mark::Mark;
+use super::records::{self, FRAME_BYTES, HEADER, encode};
+use super::tear::is_torn;
 
 /// A write-ahead log: a file to which records are appended, and from which a restarted service rebuilds its state.
 ///
 /// After a crash, the journal has every record for which [`append`](Self::append) had returned. It may have the first few of
-/// the other records, and never has a part of a record.
+/// the other records, and never has a part of a record. A journal that is damaged in another way does not open.
+///
+/// The hidden file `.NAME.mark` beside the journal says how much of it is durable. Copy and restore both files together.
+/// Without the mark, zeros at the end of the journal pass for the result of a crash.
 ///
 /// ```
 /// use regatta::disk::{DataFolder, Journal};
@@ -36,39 +40,49 @@ pub struct Journal {
     name: String,
     /// `None` during a write, and after one that has not succeeded: a record behind a damaged one would be lost.
     file: Option<DataFile>,
+    mark: Mark,
+    /// `None` on a device whose files cannot be damaged.
+    mark_store: Option<Box<dyn MarkStore>>,
 }
 
 impl Journal {
     /// Opens or creates a journal, and returns it with its records, the oldest first. All of them are read into memory.
     ///
-    /// The journal ends before the first damaged record. The rest of the file is removed, with a warning in the log.
+    /// If a crash has torn the last append, the rest of that append is removed, with a warning in the log.
     ///
     /// # Errors
-    /// The disk fails, or the file is not a journal of this format. Such a file is left as it is.
+    /// - [`InvalidData`](io::ErrorKind::InvalidData): the file is damaged, or is not a journal of this format. It is left as
+    ///   it is, and the error says where the damage begins.
+    /// - [`ResourceBusy`](io::ErrorKind::ResourceBusy): another program, or another [`DataFolder::open`], has the journal open.
+    /// - The disk fails.
     pub async fn open(folder: &DataFolder, name: &str) -> io::Result<(Self, Vec<Bytes>)> {
-        let content = match folder.read(name).await? {
-            Some(content) => Bytes::from(content),
+        let mark_store = folder.mark_store(name).await?;
+        let stored = match &mark_store {
+            Some(store) => Mark::decode(&store.read().await?),
+            None => None,
+        };
+        let (content, stored) = match folder.read(name).await? {
+            Some(content) => (Bytes::from(content), stored),
             None => {
                 folder.replace(name, HEADER).await?;
-                Bytes::from_static(HEADER)
+                (Bytes::from_static(HEADER), None)
             }
         };
-        if !content.starts_with(HEADER) {
-            let message = format!("`{name}` is not a journal of format 1; give the journal another name");
-            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-        }
-
-        let mut rest = content.slice(HEADER.len()..);
-        let records = std::iter::from_fn(|| take_record(&mut rest)).collect();
+        let (records, end) = read(name, &content, stored)?;
 
         let file = folder.file(name).await?;
-        if !rest.is_empty() {
-            tracing::warn!(name, bytes = rest.len(), "the damaged end of a journal is removed");
-            file.truncate((content.len() - rest.len()) as u64).await?;
+        if end < content.len() {
+            tracing::warn!(name, bytes = content.len() - end, "the torn end of a journal is removed");
+            file.truncate(end as u64).await?;
         }
         // After a kill, the kernel may still hold records that a loss of power would take back.
         file.sync().await?;
-        Ok((Self { folder: folder.clone(), name: name.to_owned(), file: Some(file) }, records))
+
+        let mark = Mark::of(&content[..end]);
+        let journal =
+            Self { folder: folder.clone(), name: name.to_owned(), file: Some(file), mark, mark_store };
+        journal.reset_mark().await?;
+        Ok((journal, records))
     }
 
     /// Appends records, and returns when they are durable. All of them share one sync.
@@ -78,8 +92,14 @@ impl Journal {
     pub async fn append<R: AsRef<[u8]>>(&mut self, records: impl IntoIterator<Item = R>) -> io::Result<()> {
         let bytes = encode(&[], records)?;
         let file = self.take_file()?;
+        self.mark = self.mark.after(&bytes);
         file.append(bytes).await?;
         file.sync().await?;
+
+        // A second sync would double the time of an append, and the previous mark stays true if this one is lost.
+        if let Some(store) = &self.mark_store {
+            store.write(self.mark.encode()).await?;
+        }
         self.file = Some(file);
         Ok(())
     }
@@ -91,9 +111,18 @@ impl Journal {
     pub async fn replace<R: AsRef<[u8]>>(&mut self, records: impl IntoIterator<Item = R>) -> io::Result<()> {
         let bytes = encode(HEADER, records)?;
         drop(self.take_file()?);
+        self.mark = Mark::of(&bytes);
         self.folder.replace(&self.name, bytes).await?;
+        self.reset_mark().await?;
         self.file = Some(self.folder.file(&self.name).await?);
         Ok(())
+    }
+
+    /// Makes the mark durable. The previous one may lie beyond the end, where it would make a torn append look like damage.
+    async fn reset_mark(&self) -> io::Result<()> {
+        let Some(store) = &self.mark_store else { return Ok(()) };
+        store.write(self.mark.encode()).await?;
+        store.sync().await
     }
 
     fn take_file(&mut self) -> io::Result<DataFile> {
@@ -106,101 +135,39 @@ impl Journal {
     }
 }
 
-fn encode<R: AsRef<[u8]>>(header: &[u8], records: impl IntoIterator<Item = R>) -> io::Result<Vec<u8>> {
-    let mut bytes = header.to_vec();
-    for record in records {
-        let record = record.as_ref();
-        let length = u32::try_from(record.len()).map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, "nothing is written: a record has 4 GiB or more")
-        })?;
-        bytes.put_u32_le(length);
-        bytes.put_u32_le(checksum(length, record));
-        bytes.put_slice(record);
-    }
-    Ok(bytes)
-}
-
-/// Takes the first record off these bytes, if it is whole.
-fn take_record(bytes: &mut Bytes) -> Option<Bytes> {
-    let (length, rest) = bytes.split_first_chunk()?;
-    let (stored, rest) = rest.split_first_chunk()?;
-    let length = u32::from_le_bytes(*length);
-    let (record, rest) = rest.split_at_checked(length as usize)?;
-    if checksum(length, record) != u32::from_le_bytes(*stored) {
-        return None;
+/// The whole records of a file, and the offset at which they end. Only a torn append may follow them.
+fn read(name: &str, content: &Bytes, mark: Option<Mark>) -> io::Result<(Vec<Bytes>, usize)> {
+    let invalid = |message| Err(io::Error::new(io::ErrorKind::InvalidData, message));
+    if !content.starts_with(HEADER) {
+        return invalid(format!(
+            "`{name}` does not begin with `regatta journal 1`; nothing was changed; if it is a damaged journal, restore it \
+             from a backup; if a later version of Regatta wrote it, use that version; otherwise give the journal another name"
+        ));
     }
 
-    let record = bytes.slice_ref(record);
-    *bytes = bytes.slice_ref(rest);
-    Some(record)
-}
+    let mut found = Vec::new();
+    let mut end = HEADER.len();
+    while let Some(record) = records::first(&content[end..]) {
+        found.push(content.slice_ref(record));
+        end += FRAME_BYTES + record.len();
+    }
 
-/// It covers the length, so that the zeros which a crash can leave are not taken for empty records.
-fn checksum(length: u32, record: &[u8]) -> u32 {
-    let mut crc = crc32fast::Hasher::new();
-    crc.update(&length.to_le_bytes());
-    crc.update(record);
-    crc.finalize()
+    let mark = mark.filter(|mark| mark.describes(content));
+    if end < content.len() && !is_torn(content, end, mark) {
+        return invalid(format!(
+            "the journal `{name}` is damaged in record {}, which begins at byte {end} of {}; nothing was changed; restore \
+             the file from a backup or a replica, or give up that record and all later ones: keep a copy, and run \
+             `truncate -s {end} {name}` in its folder",
+            found.len() + 1,
+            content.len()
+        ));
+    }
+    if let Some(mark) = mark.filter(|mark| mark.end > end as u64) {
+        tracing::warn!(name, bytes = end, earlier_bytes = mark.end, "a journal was restored or shortened");
+    }
+    Ok((found, end))
 }
-
-const HEADER: &[u8] = b"regatta journal 1\n";
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    async fn reopened(folder: &DataFolder) -> (Journal, Vec<Bytes>) {
-        Journal::open(folder, "it").await.expect("it opens")
-    }
-
-    #[test]
-    fn format_1_stays_as_it_is() {
-        assert_eq!(encode(HEADER, [""]).expect("it fits"), b"regatta journal 1\n\0\0\0\0\x1c\xdf\x44\x21");
-    }
-
-    #[tokio::test]
-    async fn a_torn_or_zeroed_record_ends_the_journal_and_later_ones_are_kept() {
-        let path = tempfile::tempdir().expect("a folder");
-        let folder = DataFolder::open(&path).expect("it opens");
-        let first = encode(HEADER, ["first"]).expect("it fits");
-        let whole = encode(&first, ["second"]).expect("it fits");
-
-        for kept in first.len()..whole.len() {
-            for length in [kept, whole.len()] {
-                let mut damaged = whole[..kept].to_vec();
-                damaged.resize(length, 0);
-                folder.replace("it", damaged).await.expect("it is written");
-
-                reopened(&folder).await.0.append(["third"]).await.expect("it is written");
-                assert_eq!(reopened(&folder).await.1, ["first", "third"], "{kept} of {length}");
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn a_journal_goes_on_after_its_records_were_replaced_but_not_after_a_cancelled_write() {
-        let path = tempfile::tempdir().expect("a folder");
-        let folder = DataFolder::open(&path).expect("it opens");
-        let (mut journal, _) = reopened(&folder).await;
-        journal.append(["a", "b"]).await.expect("it is written");
-        journal.replace(["ab"]).await.expect("it is written");
-        journal.append([""]).await.expect("it is written");
-        assert_eq!(reopened(&folder).await.1, ["ab", ""]);
-
-        // As a write leaves it that was dropped halfway.
-        drop(journal.take_file());
-        let error = journal.append(["c"]).await.expect_err("it is refused");
-        assert!(error.to_string().contains("open the journal again"), "{error}");
-    }
-
-    #[tokio::test]
-    async fn another_file_is_refused_and_stays_whole() {
-        let path = tempfile::tempdir().expect("a folder");
-        let folder = DataFolder::open(&path).expect("it opens");
-        folder.replace("it", "notes").await.expect("it is written");
-
-        let error = Journal::open(&folder, "it").await.expect_err("it is no journal");
-        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
-        assert_eq!(folder.read("it").await.expect("it reads").as_deref(), Some(&b"notes"[..]));
-    }
-}
+#[path = "journal_tests.rs"]
+mod tests;

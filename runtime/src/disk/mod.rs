@@ -23,7 +23,7 @@
 //! - Creating, replacing and removing a file are atomic, and durable when they return.
 //! - Appends and truncations are durable once a [`sync`](DataFile::sync) that started after them has returned. Until
 //!   then a crash may keep, lose or tear each of them, and leave zeros in place of lost bytes. A [`Journal`] takes care
-//!   of that: it gives each record a checksum, and ends before the first damaged record.
+//!   of that: it removes a torn last append, and refuses to open if confirmed records are damaged.
 //!
 //! In a scenario, `Setup::data_folder` of the harness is the folder of the node. In the world `sim`, a crash does all of
 //! the above, as the seed chooses.
@@ -36,7 +36,11 @@
 pub mod device;
 mod folder;
 mod journal;
+mod mark;
+mod mark_file;
 mod real;
+mod records;
+mod tear;
 
 pub use folder::{DataFile, DataFolder};
 pub use journal::Journal;

@@ -3,23 +3,27 @@
 //! Each operation runs on a thread for blocking work, and holds the lock of its file's name there. So one whose future
 //! was dropped cannot overtake, or run beside, the operations of the process that takes over.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::hash::BuildHasher as _;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
 use tokio::sync::Mutex;
 
-use super::device::{File, Folder, Operation};
+use super::device::{File, Folder, MarkStore, Operation};
+use super::mark_file::MarkFile;
 
 #[derive(Debug)]
 pub(super) struct RealFolder {
     path: Arc<Path>,
     /// Names share these by their hash.
     locks: Vec<Lock>,
+    /// The open marks, by the name of their journal. A process that takes over shares the lock of its predecessor.
+    marks: Arc<parking_lot::Mutex<BTreeMap<String, Weak<MarkFile>>>>,
 }
 
 impl RealFolder {
@@ -30,7 +34,8 @@ impl RealFolder {
         fs::create_dir_all(&path)?;
         path.ancestors().take(created + 1).try_for_each(sync_folder)?;
 
-        Ok(Self { path: path.into(), locks: (0..LOCKS).map(|_| Lock::default()).collect() })
+        let locks = (0..LOCKS).map(|_| Lock::default()).collect();
+        Ok(Self { path: path.into(), locks, marks: Arc::default() })
     }
 
     fn lock(&self, name: &str) -> &Lock {
@@ -78,8 +83,11 @@ impl Folder for RealFolder {
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> Operation<'a, ()> {
-        self.with_paths(name, |folder, path| {
+        let (marks, journal) = (self.marks.clone(), name.to_owned());
+        self.with_paths(name, move |folder, path| {
             if_found(fs::remove_file(path))?;
+            if_found(fs::remove_file(MarkFile::path(folder, &journal)))?;
+            marks.lock().remove(&journal);
             sync_folder(folder)
         })
     }
@@ -95,6 +103,43 @@ impl Folder for RealFolder {
             }
             Ok(names)
         })
+    }
+
+    fn mark_store<'a>(&'a self, name: &'a str) -> Operation<'a, Option<Box<dyn MarkStore>>> {
+        let (marks, journal, lock) = (self.marks.clone(), name.to_owned(), self.lock(name).clone());
+        self.with_paths(name, move |folder, _| {
+            let open = marks.lock().get(&journal).and_then(Weak::upgrade);
+            let file = match open {
+                Some(file) => file,
+                None => Arc::new(MarkFile::open(folder, &journal)?),
+            };
+            marks.lock().insert(journal, Arc::downgrade(&file));
+            Ok(Some(Box::new(RealMark { file, lock }) as Box<dyn MarkStore>))
+        })
+    }
+}
+
+#[derive(Debug)]
+struct RealMark {
+    file: Arc<MarkFile>,
+    /// The lock of the journal's name.
+    lock: Lock,
+}
+
+impl MarkStore for RealMark {
+    fn read(&self) -> Operation<'_, Vec<u8>> {
+        let file = self.file.clone();
+        self.lock.run(move || file.read())
+    }
+
+    fn write(&self, bytes: Vec<u8>) -> Operation<'_, ()> {
+        let file = self.file.clone();
+        self.lock.run(move || file.write(&bytes))
+    }
+
+    fn sync(&self) -> Operation<'_, ()> {
+        let file = self.file.clone();
+        self.lock.run(move || file.sync())
     }
 }
 

@@ -10,7 +10,6 @@ use regatta::cluster::{AuditLog, StartNodeError, read_acl};
 use regatta::{ClusterCa, ClusterClient, ClusterNode, Identity, Limits, NodeSettings, Runtime};
 use tempfile::TempDir;
 
-use super::log::logged;
 use super::world::{anywhere, bind, connect, run, shared};
 
 /// A folder with the identities `london` and `tokyo` of one CA.
@@ -81,28 +80,50 @@ fn a_variable_overrides_the_file_unless_it_is_empty() {
 }
 
 #[test]
-fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() {
-    logged(|log| async move {
-        let folder = folder();
-        let london = start(folder.path(), "identity = 'london'", &[]).await.expect("it starts");
-        let variables = [
-            ("REGATTA_NODE", "4711"),
-            ("REGATTA_SEEDS", "200"),
-            ("REGATTA_PORT", "tcp://127.0.0.1:1"),
-            ("REGATTA_EXPECTNODES", "3"),
-            ("REGATTA_ACL_FILE", "acl.toml"),
-            ("REGATTA_NODE_NAME", "other"),
-            ("regatta_audit", "audit.log"),
-            ("REGATTA_HTTP_SERVICE_HOST", "127.0.0.1"),
-        ];
-        let text = format!("identity = 'tokyo'\nseeds = ['{}']", addr(&london));
-        let tokyo = start(folder.path(), &text, &variables).await.expect("it starts");
+fn a_variable_that_resembles_a_setting_stops_the_start() {
+    for (variable, meant) in [
+        ("REGATTA_ACL_FILE", "REGATTA_ACL"),
+        ("REGATTA_ACLFILE", "REGATTA_ACL"),
+        ("REGATA_ACL", "REGATTA_ACL"),
+        ("REGATTA__ACL", "REGATTA_ACL"),
+        ("regatta_audit", "REGATTA_AUDIT"),
+        ("REGATTA_EXPECTNODES", "REGATTA_EXPECT_NODES"),
+        ("REGATTA_NODE_NAME", "REGATTA_NAME"),
+        ("REGATTA_HTTP_PORT", "REGATTA_HTTP"),
+        ("REGATTA_USE_TCP", "REGATTA_TCP"),
+        ("REGATTA_SETTINGS_FILE", "REGATTA_SETTINGS"),
+    ] {
+        let mistake = NodeSettings::from_sources(None, [(variable, "9370")]).expect_err(variable).to_string();
+        let expected = format!("{variable}: unknown setting; did you mean {meant}?");
+        assert!(mistake.starts_with(&expected), "{mistake}");
+    }
+}
 
-        tokyo.settled(|tokyo| tokyo.peers() == ["london"]).await;
-        log.has(&["WARN", "REGATTA_EXPECTNODES", "REGATTA_EXPECT_NODES"]).await;
-        log.has(&["WARN", "REGATTA_ACL_FILE", "\"REGATTA_ACL\""]).await;
-        assert_eq!(log.text().matches("is no setting").count(), 4);
-    });
+#[test]
+fn the_variables_of_kubernetes_docker_and_the_harness_change_no_setting() {
+    let of_a_service = [
+        ("SERVICE_HOST", "10.0.0.1"),
+        ("SERVICE_PORT", "4370"),
+        ("SERVICE_PORT_HTTP", "9370"),
+        ("PORT", "udp://10.0.0.1:4370"),
+        ("PORT_4370_UDP", "udp://10.0.0.1:4370"),
+        ("PORT_9370_TCP_PROTO", "tcp"),
+        ("PORT_9370_TCP_PORT", "9370"),
+        ("PORT_9370_SCTP_ADDR", "10.0.0.1"),
+        ("NAME", "/web/regatta"),
+        ("ENV_REGATTA_ACL", "acl.toml"),
+    ];
+    let services = ["REGATTA", "REGATTA_HTTP", "REGATTA_SEEDS", "REGATTA_ACL", "REGATTA_SHOP"];
+    let of_platforms = services
+        .into_iter()
+        .flat_map(|service| of_a_service.map(|(name, value)| (format!("{service}_{name}"), value)));
+    let others = "COMMAND FILES GIT HISTORIES INNER_WRAPPER LOCK NAMESPACE NODE ONE_PROCESS PERFETTO PROFILE RESULTS REV \
+                  RUSTC SEEDS SIMULATION TEST_AS_SUITE TIME_FACTOR";
+    let others = others.split(' ').map(|name| (format!("REGATTA_{name}"), "200"));
+
+    let read = NodeSettings::from_sources(None, of_platforms.chain(others)).expect("none is a mistake");
+    let unset = NodeSettings::from_sources(None, [("HOME", "/")]).expect("nothing is set");
+    assert_eq!(format!("{read:?}"), format!("{unset:?}"));
 }
 
 #[test]

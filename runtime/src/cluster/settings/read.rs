@@ -16,7 +16,7 @@ use toml::de::DeValue;
 use super::error::SettingsError;
 use super::key::Key;
 use super::values::NodeSettings;
-use super::variables::{items, meant};
+use super::variables::{is_of_platform, items, meant};
 
 impl NodeSettings {
     /// Takes the keys of a file in `folder`. The caller reads `other_key` itself.
@@ -50,21 +50,25 @@ impl NodeSettings {
         Ok(())
     }
 
-    /// Takes the variables. Others with the prefix are no mistake: the harness has some, and Kubernetes sets
-    /// `REGATTA_PORT` and more for a service that is called `regatta`.
+    /// Takes the variables. An unknown one is a mistake only if it resembles a setting: the harness has others with the prefix.
     pub(super) fn read_variables(
         &mut self,
         variables: &BTreeMap<OsString, OsString>,
     ) -> Result<(), SettingsError> {
         for (variable, value) in variables {
-            let Some(variable) = variable.to_str() else { continue };
+            let Some(variable) = variable.to_str().filter(|name| !is_of_platform(name, value)) else {
+                continue;
+            };
+            let mistake = |message: String| SettingsError::new(Diagnostic::whole_file(variable, message));
 
             if let Some(key) = Key::ALL.into_iter().find(|key| key.variable() == variable) {
                 let text = value.to_str().ok_or_else(|| "its value is not UTF-8".to_owned());
                 text.and_then(|text| self.read_variable(key, text).map_err(|why| with_hint(why, text)))
-                    .map_err(|message| SettingsError::new(Diagnostic::whole_file(variable, message)))?;
-            } else if let Some(key) = meant(variable) {
-                self.misspelt.push((variable.to_owned(), key));
+                    .map_err(mistake)?;
+            } else if let Some(meant) = meant(variable) {
+                return Err(mistake(format!(
+                    "unknown setting; did you mean {meant}? Rename or unset the variable"
+                )));
             }
         }
         Ok(())

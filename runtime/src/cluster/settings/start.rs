@@ -47,10 +47,6 @@ impl NodeSettings {
     }
 
     async fn builder(&self, runtime: Runtime) -> Result<ClusterNodeBuilder, StartNodeError> {
-        for (variable, key) in &self.misspelt {
-            tracing::warn!(variable, nearest = key.variable(), "ignored a variable that is no setting");
-        }
-
         let identity = self.identity()?;
         let name = self.name_or(identity.node_name())?;
         let advertised = self.advertised().await.map_err(|why| StartNodeError::Advertise { why })?;

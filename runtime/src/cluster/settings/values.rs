@@ -12,7 +12,7 @@ use regatta_text::{Source, name_text};
 
 use super::error::{SettingsError, StartNodeError};
 use super::host::HostPort;
-use super::key::{FILE_VARIABLE, Key};
+use super::key::FILE_VARIABLE;
 use super::seeds::Seed;
 use super::variables::bare;
 use crate::cluster::trust::{ClusterSecret, Issuer};
@@ -56,8 +56,6 @@ pub struct NodeSettings {
     pub(super) leave_within: Duration,
     /// Whether `address` stands in a file of `regatta node`. Those have always had the development identity anywhere.
     pub(super) is_address_of_command: bool,
-    /// Variables that are no setting but look like one. They are logged at the start, when the program has a log.
-    pub(super) misspelt: Vec<(String, Key)>,
 }
 
 impl NodeSettings {
@@ -193,7 +191,6 @@ impl NodeSettings {
             http: None,
             leave_within: LEAVE_WITHIN,
             is_address_of_command: false,
-            misspelt: Vec::new(),
         }
     }
 }

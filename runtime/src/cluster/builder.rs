@@ -58,6 +58,7 @@ pub struct ClusterNodeBuilder {
     pub(super) name: String,
     pub(super) runtime: Runtime,
     pub(super) identity: Identity,
+    pub(super) development: bool,
     pub(super) acl: Option<Acl>,
     pub(super) acl_file: Option<PathBuf>,
     pub(super) audit: Option<AuditLog>,
@@ -86,6 +87,7 @@ impl ClusterNodeBuilder {
             name,
             runtime,
             identity,
+            development: false,
             acl: None,
             acl_file: None,
             audit: None,
@@ -118,6 +120,14 @@ impl ClusterNodeBuilder {
     /// Sets [`Limits::forget_after`] apart from the other limits, so that a program's own do not undo the setting.
     pub(super) fn forget_after(mut self, time: Duration) -> Self {
         self.forget_after = Some(time);
+        self
+    }
+
+    /// Whether the node may use the development identity (`Identity::development`) on an address that other hosts can
+    /// reach. Default `false`: it then starts only on a loopback address.
+    #[must_use]
+    pub fn development(mut self, development: bool) -> Self {
+        self.development = development;
         self
     }
 

@@ -45,6 +45,15 @@ pub enum BindError {
     /// The node's certificate has expired or is revoked, or its CA is not among the node's roots.
     #[error("{0}; start the node with a valid certificate")]
     Certificate(#[from] CertificateError),
+    /// The node has the development identity, and other hosts can reach its address.
+    #[error(
+        "other hosts can reach {addr}, and the node has the development identity; bind a loopback address, give the node \
+         its own identity, or allow this with `development(true)` on its builder"
+    )]
+    DevelopmentIdentity {
+        /// The address.
+        addr: SocketAddr,
+    },
     /// The file of the ACL cannot be used.
     #[error(transparent)]
     Acl(#[from] AclFileError),

@@ -38,7 +38,9 @@ impl ClusterNodeBuilder {
         let id = NodeId::client(runtime.incarnation());
         let socket =
             UdpSocket::bind(addr).and_then(DualSocket::without_listener).map_err(bind_error(addr))?;
-        Self::new(id.name.to_string(), runtime, identity).hidden(true).tcp(TcpMode::Fallback).start(socket)
+        // A client binds the wildcard address only to dial from it.
+        let builder = Self::new(id.name.to_string(), runtime, identity).development(true);
+        builder.hidden(true).tcp(TcpMode::Fallback).start(socket)
     }
 
     /// Binds UDP to `addr`, and TCP if that is [set](Self::tcp), and starts the node. Port 0 lets the system choose a port;
@@ -121,6 +123,11 @@ impl ClusterNodeBuilder {
             self.adapt_to_roster()?;
         }
         let tokio = Handle::try_current().map_err(|_| BindError::NoTokio)?;
+        let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
+        let addr = addr.map_err(|source| BindError::Address { addr: unknown, source })?;
+        if self.identity.is_development && !self.development && !addr.ip().to_canonical().is_loopback() {
+            return Err(BindError::DevelopmentIdentity { addr });
+        }
         let mut folder = FolderWatch::of(&self.identity);
         if let Some(current) = folder.as_mut().and_then(FolderWatch::start) {
             self.identity = current;
@@ -129,8 +136,6 @@ impl ClusterNodeBuilder {
         let name = self.node_name()?;
         self.identity
             .check(SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us()))?;
-        let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
-        let addr = addr.map_err(|source| BindError::Address { addr: unknown, source })?;
         self.complete_addresses(addr)?;
 
         let Self { runtime, identity, entropy, .. } = self;

@@ -6,7 +6,8 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use regatta::cluster::{AuditLog, StartNodeError, read_acl};
+use regatta::cluster::{AuditLog, BindError, StartNodeError, read_acl};
+use regatta::net::TcpMode;
 use regatta::{ClusterCa, ClusterClient, ClusterNode, Identity, Limits, NodeSettings, Runtime};
 use tempfile::TempDir;
 
@@ -288,6 +289,24 @@ fn a_node_that_cannot_start_says_what_to_set() {
         ] {
             let error = start(folder.path(), text, &[]).await.expect_err(text);
             assert!(error.contains(expected), "{error}");
+        }
+    });
+}
+
+#[test]
+fn a_builder_takes_the_development_identity_beyond_loopback_only_when_told_to() {
+    run(async {
+        let identity = Identity::development().expect("the state folder can be written");
+        let everywhere = SocketAddr::from(([0, 0, 0, 0], 0));
+        for tcp in [TcpMode::Off, TcpMode::Fallback] {
+            let builder =
+                || ClusterNode::builder("a", Runtime::new(), &identity).tcp(tcp).advertise(anywhere());
+            let refused = builder().bind(everywhere);
+            assert!(matches!(refused, Err(BindError::DevelopmentIdentity { .. })), "{refused:?}");
+
+            builder().development(true).bind(everywhere).expect("it is allowed").shutdown();
+            let local = builder().bind(anywhere()).expect("no other host can reach it");
+            ClusterClient::connect([addr(&local)], &identity).await.expect("a client needs no permission");
         }
     });
 }

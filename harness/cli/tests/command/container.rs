@@ -72,13 +72,19 @@ fn with_a_secret_attach_needs_no_option_and_an_operator_only_a_certificate() {
 
 #[test]
 #[ignore = "needs ip and user namespaces"]
-fn the_development_identity_is_refused_on_a_public_address_except_in_a_file_of_the_command() {
+fn the_development_identity_is_refused_on_a_public_address_unless_it_is_allowed() {
     let folder = Folder::new();
     folder.write("a.toml", "name = 'a'\naddress = '10.9.0.2:4370'");
-    let text =
-        in_container(&folder, "node 'ready;' a.toml; REGATTA_ADDRESS=10.9.0.2:4371 node 'ready;' a.toml");
-    assert!(text.contains("WARN other hosts can reach a node with the development identity"), "{text}");
-    assert!(text.contains("error: no identity is set, and other hosts can reach 10.9.0.2:4371"), "{text}");
+    let script = "
+        node 'ready;' a.toml
+        REGATTA_ADDRESS=10.9.0.2:4371 node 'ready;' a.toml
+        REGATTA_DEVELOPMENT=true node 'ready;' a.toml
+    ";
+    let text = in_container(&folder, script);
+    for port in [4370, 4371] {
+        let refusal = format!("error: no identity is set, and other hosts can reach 10.9.0.2:{port}");
+        assert!(text.contains(&refusal), "{text}");
+    }
     assert_eq!(text.matches("ready;").count(), 1, "{text}");
 }
 

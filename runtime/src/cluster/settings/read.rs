@@ -80,7 +80,6 @@ impl NodeSettings {
             Key::Seeds if text.parse::<u64>().is_ok() => return Ok(()),
             Key::Seeds => self.seeds.clear(),
             Key::Advertise => self.advertise.clear(),
-            Key::Address => self.is_address_of_command = false,
             _ => {}
         }
 

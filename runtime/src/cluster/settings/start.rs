@@ -52,6 +52,7 @@ impl NodeSettings {
         let advertised = self.advertised().await.map_err(|why| StartNodeError::Advertise { why })?;
 
         let mut builder = ClusterNode::builder(name.as_str(), runtime, &identity).tcp(self.tcp);
+        builder = builder.development(self.development == Some(true));
         builder = advertised.into_iter().fold(builder, ClusterNodeBuilder::advertise);
         builder = seeds::add(&self.seeds, builder);
         if let Some(count) = self.expect_nodes {
@@ -108,10 +109,6 @@ impl NodeSettings {
             Some(true) => {}
             Some(false) => return Err(StartNodeError::NoIdentity { why: "`development` is false" }),
             None if addr.ip().to_canonical().is_loopback() => {}
-            None if self.is_address_of_command => {
-                let remedy = "set `identity`, or `development = true` if this is meant";
-                tracing::warn!(%addr, remedy, "other hosts can reach a node with the development identity");
-            }
             None => return Err(StartNodeError::DevelopmentIdentity { addr }),
         }
         development_identity()

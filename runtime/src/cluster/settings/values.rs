@@ -54,8 +54,6 @@ pub struct NodeSettings {
     pub(super) forget_after: Option<Duration>,
     pub(super) http: Option<SocketAddr>,
     pub(super) leave_within: Duration,
-    /// Whether `address` stands in a file of `regatta node`. Those have always had the development identity anywhere.
-    pub(super) is_address_of_command: bool,
 }
 
 impl NodeSettings {
@@ -164,7 +162,6 @@ impl NodeSettings {
             settings
                 .read_file(&source, path.parent().unwrap_or(&path), command_key)
                 .map_err(|problem| SettingsError::new(source.diagnostic(&path, problem)))?;
-            settings.is_address_of_command = command_key.is_some();
             read = Some((path, source));
         }
 
@@ -190,7 +187,6 @@ impl NodeSettings {
             forget_after: None,
             http: None,
             leave_within: LEAVE_WITHIN,
-            is_address_of_command: false,
         }
     }
 }

@@ -14,9 +14,18 @@ impl Identity {
     /// It is kept in the folder `identity` of the [state folder](state_dir), its key with mode 0600. It is generated if
     /// it is missing, has expired, or was made while the clock was ahead.
     ///
+    /// A node with this identity starts only on a loopback address, unless you
+    /// [allow others](crate::cluster::ClusterNodeBuilder::development).
+    ///
     /// # Errors
     /// The folder cannot be written, or its files are damaged.
     pub fn development() -> Result<Self, IdentityError> {
+        let mut identity = Self::in_state_folder()?;
+        identity.is_development = true;
+        Ok(identity)
+    }
+
+    fn in_state_folder() -> Result<Self, IdentityError> {
         let state = state_dir().map_err(IdentityError::io(Path::new("the state folder")))?;
         // Programs that start at the same time must get the same identity.
         let lock = File::open(&state).map_err(IdentityError::io(&state))?;

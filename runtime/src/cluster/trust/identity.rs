@@ -31,6 +31,8 @@ pub struct Identity {
     inner: Arc<Inner>,
     /// The folder from which nodes reload it.
     pub(super) watched: Option<Arc<Path>>,
+    /// Whether it is the shared identity in the user's state folder.
+    pub(in crate::cluster) is_development: bool,
 }
 
 /// The public part of an [`Identity`]. Two summaries are equal if certificate, roots and revocations are.
@@ -85,7 +87,7 @@ pub(super) struct Inner {
 
 impl Identity {
     pub(super) fn new(inner: Inner) -> Self {
-        Self { inner: Arc::new(inner), watched: None }
+        Self { inner: Arc::new(inner), watched: None, is_development: false }
     }
 
     /// The node or operator that the identity was issued to. `None` if it is shared: any node may use it, under
@@ -297,7 +299,7 @@ impl Identity {
             roots: PemFile::new(ROOTS_FILE, roots.as_bytes()),
             lists: revocation_lists.map(|lists| PemFile::new(CRL_FILE, lists.as_bytes())),
         };
-        Self::parse(&files, self.issuer())
+        Ok(Self { is_development: self.is_development, ..Self::parse(&files, self.issuer())? })
     }
 
     /// [`Identity::peer`] for a single certificate.

@@ -40,9 +40,10 @@ impl Format {
     pub(super) const CA_DIRECTORY: Self = Self { label: COMMENT, name: "regatta.ca", latest: 1 };
     /// The folder of a certificate and its key. The version is in `node.pem` or `ca.pem`.
     pub(super) const IDENTITY: Self = Self { label: COMMENT, name: "regatta.identity", latest: 1 };
+    /// The revocations that a node has seen.
+    pub(super) const REVOKED: Self = Self { label: COMMENT, name: "regatta.revoked", latest: 1 };
 
     /// The line that gives a text file this version.
-    #[cfg(feature = "generate")]
     pub(super) fn comment(self) -> String {
         format!("{COMMENT}{self}\n")
     }

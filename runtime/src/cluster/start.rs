@@ -129,8 +129,8 @@ impl ClusterNodeBuilder {
             return Err(BindError::DevelopmentIdentity { addr });
         }
         let mut folder = FolderWatch::of(&self.identity);
-        if let Some(current) = folder.as_mut().and_then(FolderWatch::start) {
-            self.identity = current;
+        if let Some(folder) = &mut folder {
+            self.identity = folder.start();
         }
         let acl = self.acl_file.as_ref().map(read_acl).transpose()?.or(self.acl.take());
         let name = self.node_name()?;

@@ -108,6 +108,34 @@ fn an_identity_that_peers_would_refuse_is_not_taken() {
 }
 
 #[test]
+fn a_revocation_outlasts_any_list_that_lacks_it() {
+    run(async {
+        let (ca, clock) = (ca(), Arc::new(Hours(3.into())));
+        let [own, b, c] = ["a", "b", "c"].map(|name| issue(&ca, name, 0));
+        let revoking = |revoked: &[(&Identity, u64)]| {
+            let serials: Vec<_> =
+                revoked.iter().map(|(it, hour)| (it.certificate().serial, at(*hour).at)).collect();
+            let entries: Vec<_> = serials.iter().map(|(serial, at)| (serial.as_str(), *at)).collect();
+            let list = ca.revocation_list(&entries).expect("a list");
+            own.with_roots(ca.certificate_pem(), Some(&list)).expect("the CA has signed it")
+        };
+        let a = start("a", &revoking(&[(&b, 1)]), &clock).expect("it starts");
+
+        // An older list, and a later one from a CA that was restored from a backup.
+        for identity in [revoking(&[]), revoking(&[(&c, 2)])] {
+            a.set_identity(&identity).expect("it is valid");
+            let b = start("b", &b, &clock).expect("it starts");
+            let refusal = a.connect(b.local_addr().expect("it runs")).await.expect_err("b is revoked");
+            assert!(refusal.to_string().contains("was revoked at 2030-01-01 01:00"), "{refusal}");
+            assert!(concerns(&a).await.contains("lacks 1 of the revocations"));
+        }
+
+        a.set_identity(&revoking(&[(&b, 1), (&c, 2)])).expect("it is valid");
+        assert_eq!(concerns(&a).await, "");
+    });
+}
+
+#[test]
 fn an_operator_is_a_client_and_starts_no_node() {
     run(async {
         let ca = ClusterCa::generate().expect("a CA");

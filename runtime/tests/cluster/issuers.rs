@@ -329,6 +329,29 @@ fn the_list_of_an_intermediate_must_stay_until_that_is_revoked() {
 }
 
 #[test]
+fn only_a_later_list_of_another_issuer_lifts_a_revocation() {
+    run(async {
+        let pki = Pki::new(P256);
+        let [a, b] = ["a", "b"].map(|name| bind(name, &pki.issue(&format!("node/{name}"), "issuing", P256)));
+        let list_of = |year: u32| {
+            let list = format!("openssl ca -config issuing/config -gencrl -crl_lastupdate {year}0101000000Z");
+            pki.sh(&format!("{list} >list.pem"));
+            pki.read("list.pem")
+        };
+        let [older, later] = [2020, 2022].map(list_of);
+        pki.revoke("b", "issuing");
+
+        for list in [list_of(2021), older] {
+            trust(&a, &pki, &["root"], &list).expect("it is valid");
+            let refusal = a.connect(b.local_addr().expect("it runs")).await.expect_err("b is revoked");
+            assert!(refusal.to_string().contains("was revoked"), "{refusal}");
+        }
+        trust(&a, &pki, &["root"], &later).expect("it is valid");
+        connect(&a, &b).await;
+    });
+}
+
+#[test]
 fn a_list_that_may_be_incomplete_is_not_loaded() {
     let pki = Pki::new(ED25519);
     let a = pki.issue("node/a", "issuing", P256);

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use regatta::Identity;
-use regatta::cluster::{CaDirectory, CertificateError, IssuedCertificate, PeerCertificate, Role};
+use regatta::cluster::{
+    CaDirectory, CertificateError, IdentityError, IssuedCertificate, PeerCertificate, Role,
+};
 use regatta_console::output::Output;
 use regatta_console::program;
 
@@ -25,6 +27,7 @@ pub(super) struct Status {
     connect: Vec<String>,
 }
 
+const OUT_OF_DATE: &str = "its folder is out of date: run `regatta ca renew`";
 const DAMAGED: &str = "its folder is damaged: run `regatta ca renew`";
 const UNRECORDED: &str = "is missing from issued.txt: restore that file, or run `regatta ca issue`";
 const EXPIRED: &str = "expired: run `regatta ca renew`";
@@ -125,7 +128,11 @@ fn inspect(
             None => (None, Ok("revoked")),
         };
     }
-    let Ok(identity) = Identity::load(ca.folder(holder)) else { return (None, Err(DAMAGED)) };
+    let identity = match Identity::load(ca.folder(holder)) {
+        Ok(identity) => identity,
+        Err(IdentityError::OlderRevocationList { .. }) => return (None, Err(OUT_OF_DATE)),
+        Err(_) => return (None, Err(DAMAGED)),
+    };
     let files = identity.summary();
     if let Err(problem) = check_folder(ca, holder, &identity) {
         return (Some(answer.flatten().unwrap_or(files).certificate), Err(problem));
@@ -159,7 +166,7 @@ fn check_folder(
         Ok(())
             if identity.certificate().serial != holder.serial || identity.summary() != current.summary() =>
         {
-            Err("its folder is out of date: run `regatta ca renew`")
+            Err(OUT_OF_DATE)
         }
         Ok(()) => Ok(()),
     }

@@ -50,6 +50,17 @@ impl Core {
             Some(error) => self.concerns.raise(Concern::CertificateRefused, text(error)),
         }
 
+        match identity.unlisted_revocations() {
+            0 => self.concerns.clear(Concern::OlderList),
+            count => self.concerns.raise(
+                Concern::OlderList,
+                format!(
+                    "the revocation list in use lacks {count} of the revocations that this node has seen; it still refuses \
+                     those certificates, but other nodes may not; give all nodes the latest crl.pem"
+                ),
+            ),
+        }
+
         match expiry.ending_list(unix_s).map(utc_of_seconds) {
             None => self.concerns.clear(Concern::RevocationList),
             Some(end) => self.concerns.raise(

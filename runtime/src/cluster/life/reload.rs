@@ -1,7 +1,7 @@
 //! Replaces the identity or the ACL of a running node, on request or when their files change.
 
 use std::future::{Future, poll_fn};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::cluster::node::ClusterNode;
 use crate::cluster::state::concerns::Concern;
 use crate::cluster::state::expiry::Expiry;
 use crate::cluster::state::life::Stage;
-use crate::cluster::trust::{FolderWatch, Identity, SetIdentityError};
+use crate::cluster::trust::{FolderWatch, Identity, Revocations, SetIdentityError};
 
 /// Time between two reads of the files. A change takes effect at the second read.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -29,6 +29,9 @@ impl ClusterNode {
     ///
     /// Peers that are now revoked, or whose CA is no longer trusted, are disconnected at once. All other
     /// connections stay up with their links, monitors and calls, and their peers are shown the new certificate.
+    ///
+    /// A certificate that the node knows as revoked stays revoked, even if the new lists lack it. Only a later list of
+    /// [another issuer](crate::Issuer::Other) can lift a revocation.
     ///
     /// # Errors
     /// [`SetIdentityError`]. Nothing was changed.
@@ -70,6 +73,17 @@ impl Core {
         self.changed();
         Ok(())
     }
+
+    /// Keeps the identity, and refuses these certificates too.
+    fn add_revocations(&self, revocations: &Revocations) {
+        let current = self.identity();
+        let stricter = current.remembering(revocations);
+        if stricter.unlisted_revocations() > current.unlisted_revocations()
+            && let Err(error) = self.set_identity(&stricter)
+        {
+            tracing::warn!(node = %self.id.name, %error, "the new revocations are not in use");
+        }
+    }
 }
 
 /// Reloads the node's identity whenever its files change.
@@ -77,33 +91,44 @@ pub(crate) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl 
     let dir = folder.dir.clone();
     // An identity that was refused is tried again: this node's clock may be behind.
     let mut pending = None;
+    let mut are_files_in_use = true;
+    let mut revocations = None;
     poll_files(
         core,
-        move || folder.poll(),
-        move |core, change| {
+        move || (folder.poll(), folder.poll_lists()),
+        move |core, (change, listed)| {
             // A node that has lost all peers may have no other timer.
             core.check_certificate(core.runtime.clock().now());
 
             let is_new = change.is_some();
-            let error = match change.or(pending.take().map(Ok)) {
-                None => return,
-                Some(Err(error)) => error.to_string(),
-                Some(Ok(identity)) => {
-                    let Err(error) = core.set_identity(&identity) else {
-                        return core.concerns.clear(Concern::IdentityFiles);
-                    };
-                    pending = Some(identity);
-                    error.to_string()
+            if let Some(change) = change.or(pending.take().map(Ok)) {
+                let taken = change.map_err(|error| error.to_string()).and_then(|identity| {
+                    let taken = core.set_identity(&identity);
+                    pending = taken.is_err().then_some(identity);
+                    taken.map_err(|error| error.to_string())
+                });
+                are_files_in_use = taken.is_ok();
+                match taken {
+                    Ok(()) => core.concerns.clear(Concern::IdentityFiles),
+                    Err(error) => report_unused_files(core, &dir, &error, is_new),
                 }
-            };
-            core.concerns.note(Concern::IdentityFiles, format!("its new files are not in use: {error}"));
-            if is_new {
-                let (node, dir) = (&core.id.name, dir.display());
-                let remedy = "copy all files of this node from the CA again, and check the clock";
-                tracing::warn!(%node, %dir, error, remedy, "the identity was not reloaded; the node keeps its current one");
+            }
+
+            revocations = listed.or(revocations.take());
+            if !are_files_in_use && let Some(revocations) = revocations.take() {
+                core.add_revocations(&revocations);
             }
         },
     )
+}
+
+fn report_unused_files(core: &Core, dir: &Path, error: &str, is_new: bool) {
+    core.concerns.note(Concern::IdentityFiles, format!("its new files are not in use: {error}"));
+    if is_new {
+        let (node, dir) = (&core.id.name, dir.display());
+        let remedy = "copy all files of this node from the CA again, and check the clock";
+        tracing::warn!(%node, %dir, error, remedy, "the identity was not reloaded; the node keeps its current one");
+    }
 }
 
 /// Reloads the node's ACL whenever its file changes.

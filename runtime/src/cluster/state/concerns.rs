@@ -18,6 +18,8 @@ pub(crate) enum Concern {
     CertificateRefused,
     /// A revocation list expires soon, or has expired.
     RevocationList,
+    /// The revocation lists lack revocations that the node has seen.
+    OlderList,
     /// The files of the identity have changed, and cannot be used.
     IdentityFiles,
     /// The file of the ACL has changed, and cannot be used.
@@ -42,7 +44,9 @@ impl Concern {
         match self {
             Self::ConfirmedAlone | Self::Minority => "quorum",
             Self::SocketBuffer => "socket",
-            Self::CertificateRefused | Self::RevocationList | Self::IdentityFiles => "identity",
+            Self::CertificateRefused | Self::RevocationList | Self::OlderList | Self::IdentityFiles => {
+                "identity"
+            }
             Self::AclFile => "ACL",
             Self::AuditLog => "audit",
             Self::Blocked => "workers",

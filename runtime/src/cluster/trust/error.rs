@@ -75,6 +75,19 @@ pub enum IdentityError {
         /// What is wrong with the list.
         detail: &'static str,
     },
+    /// The revocation list is older than the certificate's file beside it. Using it would admit revoked peers.
+    #[error(
+        "{} is out of date: it revokes {found} certificates, and the CA has revoked {expected}; copy it from the CA again",
+        path.display()
+    )]
+    OlderRevocationList {
+        /// The file.
+        path: PathBuf,
+        /// How many certificates it revokes.
+        found: usize,
+        /// How many the CA had revoked when it wrote the certificate's file.
+        expected: usize,
+    },
     /// The file ends within a PEM section.
     #[error("{} is cut off; copy it again", path.display())]
     CutOff {

@@ -15,6 +15,8 @@ use super::files::{
     self, CRL_FILE, FileNames, IdentityFiles, NODE_FILE, NODE_KEY_FILE, PUBLIC, PemFile, ROOTS_FILE, SECRET,
 };
 use super::issuer::Issuer;
+use super::list_note;
+use super::revocation::Revocations;
 use super::roots::Roots;
 use super::x509::X509;
 use crate::attach::Status;
@@ -222,12 +224,12 @@ impl Identity {
     ///
     /// `roots.pem` may contain the certificates of several CAs. The node then accepts peers of all of them,
     /// so that a cluster can move from one CA to the next. The optional `crl.pem` contains their revocation
-    /// lists.
+    /// lists. A folder that `regatta ca` has written must have that file.
     ///
     /// # Errors
     /// A file is missing or is not PEM, the certificate does not fit the profile, the key does not belong to it
-    /// or is accessible to all users, a revocation list cannot be used, or the folder has a later format. The error
-    /// names the file.
+    /// or is accessible to all users, a revocation list cannot be used or is older than `node.pem`, or the folder has a
+    /// later format. The error names the file.
     pub fn load(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
         Self::load_with(dir, Issuer::Regatta)
     }
@@ -246,7 +248,9 @@ impl Identity {
     /// Loads an identity like [`load`](Self::load). A node or client that starts with it reloads the files
     /// within a second of each change, as with [`ClusterNode::set_identity`](crate::ClusterNode::set_identity).
     ///
-    /// If the files are incomplete or invalid, the node logs that and keeps the identity that it has.
+    /// If the files are incomplete or invalid, the node logs that and keeps the identity that it has. It stores the
+    /// revocations that it has seen in the [state folder](crate::attach::state_dir), so that a restart with older files does
+    /// not undo them.
     ///
     /// # Errors
     /// As [`load`](Self::load).
@@ -273,6 +277,13 @@ impl Identity {
     }
 
     pub(super) fn parse(files: &IdentityFiles, issuer: Issuer) -> Result<Self, IdentityError> {
+        let identity = Self::parse_with_any_lists(files, issuer)?;
+        list_note::check(files, &identity)?;
+        Ok(identity)
+    }
+
+    /// Also accepts lists that are missing or out of date. Only the CA, which replaces them, may use this.
+    pub(super) fn parse_with_any_lists(files: &IdentityFiles, issuer: Issuer) -> Result<Self, IdentityError> {
         let chain = files.certificate.certificates()?;
         let in_file = |source| IdentityError::Certificate { path: files.certificate.path.clone(), source };
         let x509 = X509::parse(&chain[0]).map_err(|error| in_file(error.into()))?;
@@ -294,12 +305,31 @@ impl Identity {
     /// There is no usable root, or a revocation list cannot be used.
     pub fn with_roots(&self, roots: &str, revocation_lists: Option<&str>) -> Result<Self, IdentityError> {
         let files = IdentityFiles {
-            certificate: PemFile::new(NODE_FILE, self.inner.chain_pem.as_bytes()),
+            certificate: PemFile::new(NODE_FILE, list_note::removed(&self.inner.chain_pem).as_bytes()),
             key: PemFile::new(NODE_KEY_FILE, self.inner.key_pem.as_bytes()),
             roots: PemFile::new(ROOTS_FILE, roots.as_bytes()),
             lists: revocation_lists.map(|lists| PemFile::new(CRL_FILE, lists.as_bytes())),
         };
         Ok(Self { is_development: self.is_development, ..Self::parse(&files, self.issuer())? })
+    }
+
+    /// The same identity, which also refuses the certificates in `seen`.
+    pub(in crate::cluster) fn remembering(&self, seen: &Revocations) -> Self {
+        let inner = Inner {
+            cluster: self.inner.cluster.clone(),
+            name: self.inner.name.clone(),
+            chain: self.chain(),
+            chain_pem: self.inner.chain_pem.clone(),
+            roots: self.roots().remembering(seen),
+            key: self.key(),
+            key_pem: self.inner.key_pem.clone(),
+        };
+        Self { inner: Arc::new(inner), ..self.clone() }
+    }
+
+    /// How many certificates it refuses although its revocation lists do not name them.
+    pub(in crate::cluster) fn unlisted_revocations(&self) -> usize {
+        self.roots().unlisted_count()
     }
 
     /// [`Identity::peer`] for a single certificate.

@@ -13,6 +13,8 @@
 //! | `roots` | the trusted CAs: whether a certificate is revoked or expired |
 //! | `path` | finds and verifies the path over the intermediate CAs of another issuer |
 //! | `revocation` | reads a revocation list |
+//! | `list_note` | the comment in `node.pem` that exposes a missing or an older revocation list |
+//! | `remembered` | keeps the revocations that a node has seen across its restarts |
 //! | `signature` | makes and verifies the signatures of renewals and revocation lists |
 //! | `calendar` | dates and seconds since 1970 |
 //! | `error` | why an identity cannot be created, saved, loaded or replaced |
@@ -39,8 +41,10 @@ mod files;
 mod fingerprints;
 mod identity;
 mod issuer;
+mod list_note;
 mod path;
 mod quic;
+mod remembered;
 mod renewal;
 mod revocation;
 mod roots;
@@ -68,6 +72,7 @@ pub(super) use fingerprints::Fingerprints;
 pub use identity::{Identity, IdentitySummary};
 pub use issuer::{Issuer, ParseIssuerError};
 pub use quic::{NodeCredentials, endpoint_config};
+pub(super) use revocation::Revocations;
 pub use secret::{ClusterSecret, SecretError};
 pub(super) use tls::provider;
 pub use tls::{ALPN, TlsConfigs, TlsError};

@@ -51,6 +51,7 @@ impl NodeCredentials {
     /// # Errors
     /// [`SetIdentityError`].
     pub fn replacement(&self, identity: &Identity) -> Result<Self, SetIdentityError> {
+        let identity = &identity.remembering(&self.identity().roots().revocations());
         identity.certificate().renews(&self.identity().certificate())?;
         identity.verify_at(self.tls.now())?;
         identity.roots().keeps_lists_of(self.identity().roots(), self.tls.now())?;

@@ -11,7 +11,20 @@ use std::collections::BTreeMap;
 use super::signature;
 use super::x509::{BIT_STRING, Der, INTEGER, Malformed, SEQUENCE, Usage, X509};
 
+/// Revoked certificates, by the encoded attributes of their CA and their serial number.
+pub(in crate::cluster) type Revocations = BTreeMap<(Vec<u8>, Vec<u8>), Revocation>;
+
+/// What is known of a revoked certificate. Times are seconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cluster) struct Revocation {
+    /// When it was revoked.
+    pub(super) at: i64,
+    /// When the latest list that names it was issued.
+    pub(super) listed_at: i64,
+}
+
 /// The certificates that one CA has revoked. Times are seconds since 1970.
+#[derive(Clone)]
 pub(super) struct RevocationList {
     /// The CA's attributes, encoded.
     pub(super) issuer: Vec<u8>,
@@ -62,6 +75,25 @@ impl RevocationList {
         }
         Ok(Self { issuer: issuer.to_vec(), this_update, next_update, revoked })
     }
+
+    pub(super) fn revocations(&self) -> Revocations {
+        let entry = |(serial, at): (&Vec<u8>, &i64)| {
+            ((self.issuer.clone(), serial.clone()), Revocation { at: *at, listed_at: self.this_update })
+        };
+        self.revoked.iter().map(entry).collect()
+    }
+}
+
+/// The revocations of all parts. Of two for one certificate, the one from the later list stays.
+pub(super) fn joined(parts: impl IntoIterator<Item = Revocations>) -> Revocations {
+    let mut all = Revocations::new();
+    for (certificate, revocation) in parts.into_iter().flatten() {
+        let known = all.entry(certificate).or_insert(revocation);
+        if revocation.listed_at > known.listed_at {
+            *known = revocation;
+        }
+    }
+    all
 }
 
 /// Refuses the extensions of a list or an entry that change its meaning, or may do so (RFC 5280, sections 5.2 and 5.3).

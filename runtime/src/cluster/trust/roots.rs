@@ -15,11 +15,12 @@ use super::error::{IdentityError, SetIdentityError};
 use super::files::{IdentityFiles, PemFile};
 use super::issuer::Issuer;
 use super::path::{self, INTERMEDIATES_MAX};
-use super::revocation::RevocationList;
+use super::revocation::{RevocationList, Revocations, joined};
 use super::signature;
 use super::x509::X509;
 
 /// The contents of `roots.pem` or `ca.crt`, and of `crl.pem`.
+#[derive(Clone)]
 pub(super) struct Roots {
     pub(super) issuer: Issuer,
     pub(super) certificates: Vec<CertificateDer<'static>>,
@@ -28,6 +29,9 @@ pub(super) struct Roots {
     pub(super) intermediates: Vec<CertificateDer<'static>>,
     lists: Vec<RevocationList>,
     pub(super) lists_pem: Option<String>,
+    /// The revocations that the node has seen, and that these lists lack. They outlast the trust in their CA, which older
+    /// files may bring back.
+    remembered: Revocations,
 }
 
 impl Roots {
@@ -41,6 +45,7 @@ impl Roots {
             intermediates: Vec::new(),
             lists: Vec::new(),
             lists_pem: None,
+            remembered: Revocations::new(),
         }
     }
 
@@ -61,6 +66,7 @@ impl Roots {
             intermediates,
             lists: Vec::new(),
             lists_pem: files.lists.as_ref().map(PemFile::text),
+            remembered: Revocations::new(),
         };
 
         if let Some(file) = &files.lists {
@@ -121,7 +127,48 @@ impl Roots {
         Ok(())
     }
 
-    /// SHA-256 of the roots and the revoked serial numbers.
+    /// All revocations: those in the lists, and those that are remembered.
+    pub(super) fn revocations(&self) -> Revocations {
+        joined(self.lists.iter().map(RevocationList::revocations).chain([self.remembered.clone()]))
+    }
+
+    /// The revocations in those lists of a file that a known CA has signed.
+    pub(super) fn revocations_in(&self, file: &PemFile) -> Revocations {
+        let lists: Vec<CertificateRevocationListDer<'_>> = file.sections();
+        joined(
+            lists
+                .iter()
+                .filter_map(|list| Some(RevocationList::read(list, self.known()).ok()?.revocations())),
+        )
+    }
+
+    /// The same roots and lists, which also refuse the certificates in `seen`.
+    pub(super) fn remembering(&self, seen: &Revocations) -> Self {
+        let mut remembered = joined([self.remembered.clone(), seen.clone()]);
+        remembered.retain(|(issuer, serial), revocation| {
+            let mut lists = self.lists.iter().filter(|list| list.issuer == *issuer);
+            // Another issuer drops expired certificates from its lists, and can lift a hold. `regatta ca` does neither, so
+            // a later list lacks a revocation only if the CA was restored from a backup.
+            let is_later = |list: &RevocationList| {
+                self.issuer == Issuer::Other && list.this_update > revocation.listed_at
+            };
+            !lists.any(|list| list.revoked.contains_key(serial) || is_later(list))
+        });
+        Self { remembered, ..self.clone() }
+    }
+
+    /// How many certificates of known CAs are refused although the lists do not name them.
+    pub(super) fn unlisted_count(&self) -> usize {
+        let known: Vec<&[u8]> = self.known().map(|authority| authority.subject).collect();
+        self.remembered.keys().filter(|(issuer, _)| known.contains(&issuer.as_slice())).count()
+    }
+
+    /// How many certificates the longest list of a CA names. `None` without a list.
+    pub(super) fn revoked_count(&self, issuer: &[u8]) -> Option<usize> {
+        self.lists.iter().filter(|list| list.issuer == issuer).map(|list| list.revoked.len()).max()
+    }
+
+    /// SHA-256 of the roots and of the serial numbers in the lists.
     pub(super) fn digest(&self) -> Vec<u8> {
         let mut digest = digest::Context::new(&digest::SHA256);
         self.certificates.iter().for_each(|root| digest.update(root));
@@ -184,8 +231,10 @@ impl Roots {
         let above: Vec<_> = if self.issuer == Issuer::Other { above.collect() } else { Vec::new() };
         for certificate in path.iter().chain(&above) {
             let mut lists = self.lists.iter().filter(|list| list.issuer == certificate.issuer);
-            let Some(at) = lists.find_map(|list| list.revoked.get(certificate.serial)) else { continue };
-            let at = system_time(*at);
+            let listed = lists.find_map(|list| list.revoked.get(certificate.serial).copied());
+            let remembered =
+                || self.remembered.get(&(certificate.issuer.to_vec(), certificate.serial.to_vec()));
+            let Some(at) = listed.or_else(|| Some(remembered()?.at)).map(system_time) else { continue };
             return Err(if certificate.is_ca {
                 CertificateError::CaRevoked { name: authority_name(certificate.subject), at }
             } else {
@@ -229,7 +278,7 @@ impl Roots {
         trusted.or_else(|| self.known().find(|authority| authority.subject == name))
     }
 
-    fn known(&self) -> impl Iterator<Item = X509<'_>> {
+    pub(super) fn known(&self) -> impl Iterator<Item = X509<'_>> {
         self.parsed().chain(self.intermediates.iter().filter_map(|authority| X509::parse(authority).ok()))
     }
 

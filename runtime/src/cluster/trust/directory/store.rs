@@ -3,7 +3,7 @@
 //! The folders follow from the CAs and the ledger. So each operation also completes one that was interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -16,8 +16,10 @@ use super::ledger::{IssuedCertificate, Ledger};
 use crate::cluster::trust::authority::{CA_VALID_FOR, ClusterCa, IssueOptions};
 use crate::cluster::trust::certificate::{CertificateError, PeerCertificate, Role};
 use crate::cluster::trust::error::IdentityError;
-use crate::cluster::trust::files;
+use crate::cluster::trust::files::{self, IdentityFiles};
 use crate::cluster::trust::identity::Identity;
+use crate::cluster::trust::issuer::Issuer;
+use crate::cluster::trust::list_note;
 
 /// The lifetime of [`CaDirectory::temporary_operator`].
 const TEMPORARY: Duration = Duration::from_secs(10 * 60);
@@ -230,7 +232,7 @@ impl CaDirectory {
             if holder.revoked_at.is_some() || identities.contains_key(&holder.name) {
                 continue;
             }
-            let kept = Identity::load(self.folder(&holder)).ok().filter(|identity| {
+            let kept = load_folder(&self.folder(&holder)).filter(|identity| {
                 let certificate = identity.certificate();
                 certificate.serial == holder.serial
                     && certificate.issuer == self.ca().name()
@@ -252,9 +254,7 @@ impl CaDirectory {
             };
             files::make_dir(&folder).map_err(IdentityError::io(&folder))?;
             let identity = identity.with_roots(&roots, Some(&lists))?;
-            let files =
-                identity.files().into_iter().map(|(name, text, mode)| (folder.join(name), text, mode));
-            Ok(atomic::replace_all(files)?.then_some(holder))
+            Ok(write_folder(&folder, &identity)?.then_some(holder))
         };
         // All are tried: one damaged folder must not keep a revocation from the others.
         let written: Vec<_> = self.holders().into_iter().map(write).collect();
@@ -303,7 +303,7 @@ impl CaDirectory {
         let parents = [Role::Node, Role::Operator].map(|role| self.folder_of_all(role));
         let entries = parents.iter().filter_map(|parent| parent.read_dir().ok()).flatten().flatten();
         entries
-            .filter_map(|entry| Some((entry.path(), Identity::load(entry.path()).ok()?)))
+            .filter_map(|entry| Some((entry.path(), load_folder(&entry.path())?)))
             .filter(|(_, identity)| issuers.contains(&identity.certificate().issuer))
             .collect()
     }
@@ -363,6 +363,31 @@ impl CaDirectory {
     fn holder(&self, name: &NodeName) -> Result<&IssuedCertificate, CaDirectoryError> {
         self.ledger.latest().get(name).copied().ok_or_else(|| CaDirectoryError::Unknown(name.clone()))
     }
+}
+
+/// The identity in a holder's folder, even if its revocation list needs to be replaced.
+fn load_folder(folder: &Path) -> Option<Identity> {
+    Identity::parse_with_any_lists(&IdentityFiles::read(folder, Issuer::Regatta).ok()?, Issuer::Regatta).ok()
+}
+
+/// Returns whether a file has changed.
+fn write_folder(folder: &Path, identity: &Identity) -> Result<bool, IdentityError> {
+    let mut all = identity.files();
+    // A folder without the note gets it with its next change, so that an upgrade alone copies nothing to the nodes.
+    if all
+        .iter()
+        .all(|(name, text, _)| fs::read(folder.join(name)).is_ok_and(|found| found == text.as_bytes()))
+    {
+        return Ok(false);
+    }
+
+    let position =
+        all.iter().position(|(name, ..)| *name == files::NODE_FILE).expect("an identity has a certificate");
+    let (name, text, mode) = all.remove(position);
+    let noted = list_note::added(text, identity);
+    // Last, so that the note is never ahead of the list.
+    all.push((name, &noted, mode));
+    atomic::replace_all(all.into_iter().map(|(name, text, mode)| (folder.join(name), text, mode)))
 }
 
 /// Locks a directory whose format this build knows.

@@ -41,6 +41,27 @@ fn admits(node: &Identity, peer: &Identity) -> Result<(), CertificateError> {
 }
 
 #[test]
+fn a_folder_does_not_load_with_an_older_list_or_none_and_a_renewal_mends_it() {
+    let dir = directory();
+    let (folder, serial) = (dir.path().join("nodes/a"), load(&dir, "a").certificate().serial);
+    let list = folder.join("crl.pem");
+    let older = fs::read(&list).expect("a list");
+    open(&dir).revoke(&names("b")).expect("revoked");
+
+    for (content, reason) in [
+        (Some(older), "crl.pem is out of date: it revokes 0 certificates, and the CA has revoked 1"),
+        (None, "it is missing, and a folder of `regatta ca` must have one"),
+    ] {
+        content.map_or_else(|| fs::remove_file(&list), |bytes| fs::write(&list, bytes)).expect("changed");
+        let error = Identity::load(&folder).expect_err(reason).to_string();
+        assert!(error.contains(reason), "{error}");
+
+        assert_eq!(open(&dir).renew(&[]).expect("mended").len(), 1);
+        assert_eq!(load(&dir, "a").certificate().serial, serial, "the certificate stays");
+    }
+}
+
+#[test]
 fn renewal_is_due_between_half_and_two_thirds_of_the_lifetime_and_changes_the_key() {
     let dir = directory();
     let before = load(&dir, "a");

@@ -224,6 +224,73 @@ fn a_damaged_folder_does_not_keep_a_revocation_from_the_others() {
     assert_ne!(fs::read(list("b")).expect("a list"), before);
 }
 
+/// A CA with the node `a` and the operator `alice`, and copies of their folders in `backup`.
+fn with_backup() -> Folder {
+    let folder = Folder::new();
+    ca(folder.path(), "init a", 0, &[]);
+    ca(folder.path(), "issue --operator alice", 0, &[]);
+    shell(
+        &folder,
+        "mkdir backup && cp -rp certs/nodes/a certs/operators/alice backup && cp -rp backup/a host",
+    );
+    folder.write("a.toml", "identity = 'host'");
+    folder
+}
+
+fn shell(folder: &Folder, script: &str) {
+    let status = Command::new("sh").args(["-c", script]).current_dir(folder.path()).status();
+    assert!(status.expect("a shell").success(), "{script}");
+}
+
+#[track_caller]
+fn assert_alice_is_revoked(folder: &Folder) {
+    let (code, text) = Terminal::start(folder.path(), "attach a --identity backup/alice nodes").finish("");
+    assert!(code != 0 && text.contains("revoked"), "{text}");
+}
+
+#[test]
+fn a_revoked_operator_stays_out_when_older_files_come_back_also_after_a_restart() {
+    let folder = with_backup();
+    let mut node = Terminal::start(folder.path(), "node a.toml");
+    node.wait_for("ready;");
+    ca(folder.path(), "revoke alice", 0, &[]);
+    shell(&folder, "cp certs/nodes/a/*.pem host");
+    node.wait_for("identity replaced");
+
+    shell(&folder, "cp backup/a/crl.pem host");
+    node.wait_for("crl.pem is out of date");
+    assert_alice_is_revoked(&folder);
+
+    shell(&folder, "cp backup/a/*.pem host");
+    node.wait_for("lacks 1 of the revocations");
+    assert_alice_is_revoked(&folder);
+
+    drop(node);
+    let mut node = Terminal::start(folder.path(), "node a.toml");
+    node.wait_for("lacks 1 of the revocations");
+    node.wait_for("ready;");
+    assert_alice_is_revoked(&folder);
+
+    drop(node);
+    shell(&folder, "rm host/crl.pem");
+    Terminal::start(folder.path(), "node a.toml")
+        .wait_for("crl.pem: a revocation list cannot be used: it is missing");
+}
+
+#[test]
+fn a_revocation_takes_effect_although_the_other_files_cannot_be_used() {
+    let folder = with_backup();
+    let mut node = Terminal::start(folder.path(), "node a.toml");
+    node.wait_for("ready;");
+    shell(&folder, "rm host/node-key.pem");
+    node.wait_for("the identity was not reloaded");
+
+    ca(folder.path(), "revoke alice", 0, &[]);
+    shell(&folder, "cp certs/nodes/a/crl.pem host");
+    node.wait_for("identity replaced");
+    assert_alice_is_revoked(&folder);
+}
+
 #[test]
 fn status_and_show_report_what_peers_refuse_and_renew_repairs_it() {
     let folder = tempfile::tempdir().expect("a folder");

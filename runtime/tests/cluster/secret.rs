@@ -83,9 +83,14 @@ fn a_weak_or_malformed_secret_is_refused_and_never_shown() {
         let error = start("london", &[("REGATTA_SECRET", &OLD[1..])]).await.expect_err("it is refused");
         assert!(error.contains("REGATTA_SECRET") && !error.contains(&OLD[1..9]), "{error}");
 
-        let error =
-            start("london", &[("REGATTA_SECRET_FILE", OLD)]).await.expect_err("there is no such file");
-        assert!(!error.contains(&OLD[1..9]), "{error}");
+        let key = "-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----";
+        for variable in ["REGATTA_SECRET_FILE", "REGATTA_IDENTITY", "REGATTA_ACL", "REGATTA_AUDIT"] {
+            let error = start("london", &[(variable, OLD)]).await.expect_err(variable);
+            assert!(error.contains("a secret, not a path") && !error.contains(&OLD[1..9]), "{error}");
+
+            let error = start("london", &[(variable, key)]).await.expect_err(variable);
+            assert!(error.contains("not the content of a file") && !error.contains("MC4CAQAw"), "{error}");
+        }
 
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&file, format!("secrets = '{OLD}'")).expect("it is written");

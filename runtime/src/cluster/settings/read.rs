@@ -124,10 +124,23 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn path(text: &str, folder: &Path) -> Result<PathBuf, String> {
-    if text.contains(['\n', '\r']) {
-        return Err(format!("the path {text:?} has a line break"));
+    // Neither error repeats the text, which may be a private key or a secret. Later errors would show it as a path.
+    if text.contains(['\n', '\r']) || text.contains("-----BEGIN ") {
+        return Err(
+            "the path has a line break or a PEM section; give a path, not the content of a file".to_owned()
+        );
+    }
+    if is_secret(text) {
+        return Err("this is a secret, not a path; give it as `secret` or REGATTA_SECRET".to_owned());
     }
     Ok(folder.join(expand_home(text)?))
+}
+
+/// Whether a text is one or two secrets, even with some digits missing.
+fn is_secret(text: &str) -> bool {
+    let is_digits =
+        |item: &str| item.len() >= SECRET_DIGITS_MIN && item.bytes().all(|byte| byte.is_ascii_hexdigit());
+    items(text).next().is_some_and(is_digits)
 }
 
 fn flag(text: &str) -> Result<bool, String> {
@@ -152,4 +165,6 @@ fn forget_after(text: &str) -> Result<Duration, String> {
 /// Above the two leases, 6.4 s by default, for which a node that has left must stay a voter.
 /// If the setting is shorter than three times `Limits::lease`, the node uses that time instead.
 const FORGET_AFTER_MIN: Duration = Duration::from_secs(10);
+/// Three quarters of a secret, and more than the 40 digits of a commit, after which a folder may be named.
+const SECRET_DIGITS_MIN: usize = 48;
 const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

@@ -38,7 +38,7 @@ const RETRY: Duration = Duration::from_millis(500);
 /// cause 100 refusals at once and then one per second; its next line says how many were left out. At 64 MiB the file
 /// replaces `FILE.1`, and the chain continues in a new one. It also continues if another program rotates the file.
 ///
-/// An operator's request is carried out only after its line has been written, and is refused if that fails. A thread
+/// An operator's request is carried out only after its line is on the disk, and is refused if that fails. A thread
 /// writes the lines, so a slow disk delays nothing but attach. Clones write to the same file. Dropping the last one waits
 /// for the lines that are queued.
 #[derive(Debug, Clone)]
@@ -160,7 +160,7 @@ impl AuditLog {
         self.queue(node, clock, line, Job::Write);
     }
 
-    /// Writes the line of an operation, and blocks until the operating system has it.
+    /// Writes the line of an operation, and blocks until it is on the disk.
     pub(crate) fn record_first(
         &self,
         node: &NodeName,
@@ -295,7 +295,7 @@ impl Disk {
                     if written.is_err() {
                         self.lost += line.left_out;
                     }
-                    drop(done.send(written));
+                    drop(done.send(written.and_then(|()| self.sync())));
                 }
                 Ok(Job::Flush(done)) => drop(done),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -309,6 +309,14 @@ impl Disk {
             let given_up = self.unwritten.replace(line);
             self.lost += given_up.map_or(0, |line| line.left_out + 1);
         }
+    }
+
+    fn sync(&mut self) -> Result<(), String> {
+        let synced = self.file.sync().map_err(|error| error.to_string());
+        if let Err(cause) = &synced {
+            self.failure.send_replace(Some(cause.clone()));
+        }
+        synced
     }
 
     fn write(&mut self, line: &Line) -> Result<(), String> {

@@ -72,6 +72,8 @@ pub(super) struct ChainFile {
     file: File,
     head: String,
     bytes_max: u64,
+    /// Whether the name of the open file is durable.
+    is_name_synced: bool,
 }
 
 impl ChainFile {
@@ -81,7 +83,7 @@ impl ChainFile {
         let absolute = std::path::absolute(path).map_err(io)?;
         let file = open_locked(&absolute).map_err(io)?;
         let head = prepare(&file, path)?.unwrap_or_else(|| "0".repeat(HASH_DIGITS));
-        Ok(Self { path: absolute, file, head, bytes_max: FILE_BYTES_MAX })
+        Ok(Self { path: absolute, file, head, bytes_max: FILE_BYTES_MAX, is_name_synced: false })
     }
 
     /// Appends a JSON object with these fields, completely or not at all.
@@ -96,6 +98,23 @@ impl ChainFile {
         // Part of the line may have been written.
         self.file.write_all(line.as_bytes()).inspect_err(|_| drop(prepare(&self.file, &self.path)))?;
         self.head = hash(line.trim_end().as_bytes());
+        Ok(())
+    }
+
+    /// Makes the lines of the open file durable.
+    pub(super) fn sync(&mut self) -> io::Result<()> {
+        // A pipe or a device cannot be synced.
+        if !self.file.metadata()?.is_file() {
+            return Ok(());
+        }
+        self.file.sync_data()?;
+
+        // The node may lack the right to read the folder.
+        if !self.is_name_synced
+            && let Ok(folder) = File::open(self.path.with_file_name("."))
+        {
+            self.is_name_synced = folder.sync_all().is_ok();
+        }
         Ok(())
     }
 
@@ -120,6 +139,7 @@ impl ChainFile {
             other => io::Error::other(other),
         })?;
         self.file = file;
+        self.is_name_synced = false;
         Ok(())
     }
 }

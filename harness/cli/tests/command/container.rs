@@ -93,7 +93,7 @@ fn the_development_identity_is_refused_on_a_public_address_unless_it_is_allowed(
 fn a_host_name_that_leads_only_to_loopback_is_not_advertised() {
     let folder = Folder::new();
     folder.write("hosts", "127.0.1.1 shop");
-    folder.write("a.toml", "address = '0.0.0.0:4370'\nadvertise = 'shop'");
+    folder.write("a.toml", "address = '0.0.0.0:4370'\nadvertise = 'shop'\ndevelopment = true");
     let text = in_container(&folder, "mount --bind hosts /etc/hosts; node 'ready;' a.toml");
     assert!(text.contains("error: the host name \"shop\" has only 127.0.1.1"), "{text}");
 }
@@ -104,7 +104,7 @@ fn a_node_waits_for_the_name_that_it_advertises() {
     let folder = Folder::new();
     folder.write("hosts", "");
     folder.write("nsswitch.conf", "hosts: files");
-    folder.write("a.toml", "name = 'a'\naddress = '0.0.0.0:4370'\nadvertise = 'shop'");
+    folder.write("a.toml", "name = 'a'\naddress = '0.0.0.0:4370'\nadvertise = 'shop'\ndevelopment = true");
     let script = r#"
         mount --bind hosts /etc/hosts
         mount --bind nsswitch.conf /etc/nsswitch.conf

@@ -126,7 +126,7 @@ fn a_revocation_outlasts_any_list_that_lacks_it() {
             a.set_identity(&identity).expect("it is valid");
             let b = start("b", &b, &clock).expect("it starts");
             let refusal = a.connect(b.local_addr().expect("it runs")).await.expect_err("b is revoked");
-            assert!(refusal.to_string().contains("was revoked at 2030-01-01 01:00"), "{refusal}");
+            assert!(refusal.to_string().contains("certificate: Revoked"), "{refusal}");
             assert!(concerns(&a).await.contains("lacks 1 of the revocations"));
         }
 

@@ -344,7 +344,7 @@ fn only_a_later_list_of_another_issuer_lifts_a_revocation() {
         for list in [list_of(2021), older] {
             trust(&a, &pki, &["root"], &list).expect("it is valid");
             let refusal = a.connect(b.local_addr().expect("it runs")).await.expect_err("b is revoked");
-            assert!(refusal.to_string().contains("was revoked"), "{refusal}");
+            assert!(refusal.to_string().contains("certificate: Revoked"), "{refusal}");
         }
         trust(&a, &pki, &["root"], &later).expect("it is valid");
         connect(&a, &b).await;

@@ -245,7 +245,7 @@ fn shell(folder: &Folder, script: &str) {
 #[track_caller]
 fn assert_alice_is_revoked(folder: &Folder) {
     let (code, text) = Terminal::start(folder.path(), "attach a --identity backup/alice nodes").finish("");
-    assert!(code != 0 && text.contains("revoked"), "{text}");
+    assert!(code != 0 && text.contains("invalid peer certificate: Revoked"), "{text}");
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Authorizes requests.
 //!
-//! The page starts programs. So other web sites must not reach it through the user's browser: neither with a form, nor
-//! with a name of theirs that resolves to loopback.
+//! The page starts programs, and may hold an operator's certificate. So each request needs the token, which neither the other
+//! users of the machine nor other web sites know.
 
-use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::{fmt, io};
@@ -20,7 +19,7 @@ const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-
 
 pub(crate) struct Guard {
     /// The first segment of every path. A cookie would also be sent to the other servers of the host.
-    token: Option<String>,
+    token: String,
     origin: Option<Origin>,
 }
 
@@ -53,17 +52,16 @@ impl fmt::Display for Origin {
 }
 
 impl Guard {
-    pub(crate) fn new(addr: SocketAddr, operates: bool, origin: Option<Origin>) -> io::Result<Self> {
+    pub(crate) fn new(origin: Option<Origin>) -> io::Result<Self> {
         let random = ring::rand::generate(&ring::rand::SystemRandom::new())
             .map_err(|_| io::Error::other("no random numbers"))?;
-        let token = (operates || origin.is_some() || !addr.ip().is_loopback())
-            .then(|| format!("{:032x}", u128::from_le_bytes(random.expose())));
+        let token = format!("{:032x}", u128::from_le_bytes(random.expose()));
         Ok(Self { token, origin })
     }
 
     /// The path below which everything is served.
     pub(crate) fn root(&self) -> String {
-        self.token.as_ref().map_or_else(|| "/".to_owned(), |token| format!("/{token}/"))
+        format!("/{}/", self.token)
     }
 
     /// The response to a request that may not go on.
@@ -89,29 +87,16 @@ impl Guard {
             );
         }
 
-        let Some(token) = &self.token else {
-            return if is_loopback(host) {
-                None
-            } else {
-                refuse("Use the address that `regatta ui` has printed. Behind a proxy, give it its --origin.")
-            };
-        };
         // Comparing hashes takes a time that says nothing about the token.
         let is_token = |text: &str| {
-            digest(&SHA256, text.as_bytes()).as_ref() == digest(&SHA256, token.as_bytes()).as_ref()
+            digest(&SHA256, text.as_bytes()).as_ref() == digest(&SHA256, self.token.as_bytes()).as_ref()
         };
         if request.uri().path().split('/').nth(1).is_some_and(is_token) {
             None
         } else {
-            refuse("Use the address with the token that `regatta ui` has printed.")
+            refuse("Open the address that `regatta ui` has printed. Each start has a new token.")
         }
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    authority.host() == "localhost"
-        || authority.host().trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 pub(crate) async fn check(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {

@@ -32,11 +32,10 @@ pub struct UiArgs {
     /// Scenario files, and folders to search for *.toml.
     #[arg(value_name = "PATH", default_value = "scenarios")]
     paths: Vec<PathBuf>,
-    /// Serve here. Beyond loopback, the printed address has a token [default: 127.0.0.1:7342, or a free port].
+    /// Serve here [default: 127.0.0.1:7342, or a free port].
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
-    /// The address at which browsers reach the page through a proxy, such as `https://dash.example.org`. The printed
-    /// address then has a token.
+    /// The address at which browsers reach the page through a proxy, such as `https://dash.example.org`.
     #[arg(long, value_name = "URL")]
     origin: Option<Origin>,
     /// Watch the cluster of this node.
@@ -45,7 +44,7 @@ pub struct UiArgs {
     /// The folder of an operator's identity [default: the development identity].
     #[arg(long, value_name = "FOLDER", requires = "attach", value_parser = regatta_console::arguments::path())]
     identity: Option<PathBuf>,
-    /// Let the page suspend, resume and kill processes. The printed address then has a token.
+    /// Let the page suspend, resume and kill processes.
     #[arg(long, requires = "attach")]
     operate: bool,
 }
@@ -79,7 +78,7 @@ impl UiArgs {
             app.cluster = Some(Arc::new(Attached::new(console, self.operate)));
         }
         let (app, addr) = (Arc::new(app), listener.local_addr()?);
-        let guard = Guard::new(addr, self.operate, self.origin.clone())?;
+        let guard = Guard::new(self.origin.clone())?;
         let mut signals = StopSignals::listen()?;
         let page = if self.attach.is_some() { "watch" } else { "" };
         let origin = self.origin.as_ref().map_or_else(|| format!("http://{addr}"), Origin::to_string);

@@ -1,4 +1,4 @@
-//! `regatta ui`, in a browser. These tests need `chromedriver`, and are ignored unless asked for. `.ci/run` runs them.
+//! `regatta ui`, in a browser. Most of these tests need `chromedriver`, and are ignored unless asked for. `.ci/run` runs them.
 
 mod browser;
 #[path = "../command/terminal.rs"]
@@ -50,6 +50,11 @@ fn serve(home: &Path, options: &str) -> (Terminal, String) {
 
 fn host(url: &str) -> &str {
     url.split('/').nth(2).expect("a URL")
+}
+
+/// The first segment of each path, with its slashes.
+fn root(url: &str) -> String {
+    format!("/{}/", url.split('/').nth(3).expect("a token"))
 }
 
 fn nodes(home: &Path) -> [Terminal; 3] {
@@ -187,7 +192,7 @@ fn an_exploration_shows_its_finding_as_a_file_and_can_be_stopped() {
     assert_eq!(browser.evaluate("document.images[0].decode().then(() => true)"), true);
     browser.assert_sound();
 
-    let start = |form: &str| http(host(&url), "POST /explore", FORM, form).0;
+    let start = |form: &str| http(host(&url), &format!("POST {}explore", root(&url)), FORM, form).0;
     assert_eq!(start("scenario=results/../scenarios/leader.toml&time=1s&seeds="), 400);
     assert_eq!(start("scenario=scenarios/partition.toml&time=soon&seeds="), 400);
     assert_eq!(start("scenario=scenarios/partition.toml&time=1h&seeds="), 204);
@@ -240,7 +245,8 @@ fn three_nodes_are_watched_and_one_is_killed() {
     browser.press("#trace");
     browser.sees("action", "on-c");
     browser.assert_sound();
-    let (status, text) = http(host(&url), "POST /watch", FORM, "verb=kill&pid=%3C1.1%3E");
+    let (status, text) =
+        http(host(&url), &format!("POST {}watch", root(&url)), FORM, "verb=kill&pid=%3C1.1%3E");
     assert!(status == 400 && text.contains("only observes"), "{text}");
 
     drop(c);
@@ -331,37 +337,29 @@ fn behind_a_proxy_forms_of_its_origin_are_taken_with_the_token() {
 }
 
 #[test]
-#[ignore = "needs chromedriver"]
 fn other_sites_other_files_and_requests_without_the_token_are_refused() {
     let home = project();
     let (_local, url) = serve(home.path(), "127.0.0.1:0");
     let start = |headers: &str, file: &str, seeds: &str| {
         http(
             host(&url),
-            "POST /runs",
+            &format!("POST {}runs", root(&url)),
             &format!("{FORM}{headers}"),
             &format!("scenario={file}&world=sim&seeds={seeds}"),
         )
         .0
     };
-    for headers in [
-        "Origin: http://example.org\r\n",
-        "Origin: null\r\n",
-        "Sec-Fetch-Site: cross-site\r\n",
-        "Host: example.org\r\n",
-        // A name of another site that resolves to loopback.
-        "Host: example.org\r\nOrigin: http://example.org\r\nSec-Fetch-Site: same-origin\r\n",
-    ] {
+    for headers in ["Origin: http://example.org\r\n", "Origin: null\r\n", "Sec-Fetch-Site: cross-site\r\n"] {
         assert_eq!(start(headers, "scenarios/leader.toml", "1"), 403);
     }
     assert_eq!(start("", "results/../scenarios/leader.toml", "1"), 400);
     for seeds in ["", "5..5", "9..1", "0..999999", "18446744073709551615"] {
         assert_eq!(start("", "scenarios/leader.toml", seeds), 400);
     }
-    let (_open, url) = serve(home.path(), "0.0.0.0:0");
-    let token = url.split('/').nth(3).expect("a token");
-    assert_eq!(
-        ["", "0", token].map(|root| http(host(&url), &format!("GET /{root}/"), "", "").0),
-        [403, 403, 200]
-    );
+
+    assert_eq!(http(host(&url), &format!("GET {}", root(&url)), "", "").0, 200);
+    for request in ["GET /", "GET /0/", "GET /watch", "POST /runs"] {
+        let (status, text) = http(host(&url), request, "", "");
+        assert!(status == 403 && text.contains("token"), "{request}: {status} {text}");
+    }
 }

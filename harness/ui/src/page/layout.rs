@@ -57,7 +57,7 @@ pub(crate) fn document(current: Option<Tab>, content: &Markup) -> String {
                         a href=(path) aria-current=[(current == Some(tab)).then_some("page")] { (format!("{tab:?}")) }
                     }
                 }
-                p #offline role="alert" hidden { "No connection to regatta ui. This page is not up to date." }
+                p #offline role="alert" hidden { "No connection to regatta ui. This page is not up to date. After a restart, open the new address." }
                 main data-live[current.is_some()] { (content) }
             }
         }

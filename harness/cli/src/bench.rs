@@ -1,5 +1,8 @@
 //! `regatta bench`: latency, throughput and costs of load scenarios.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+
 use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_harness::world::DockerOptions;
@@ -77,7 +80,8 @@ impl BenchArgs {
             let machine = self.docker.machine(&suite.info.machine)?;
             suite = suite.in_containers(self.docker.arguments(), machine);
         }
-        let scratch = tempfile::tempdir()?;
+        let scratch =
+            tempfile::Builder::new().permissions(Permissions::from_mode(ONLY_THE_OWNER)).tempdir()?;
         let mut measurement = {
             let mut progress = Progress::new(terminal);
             let progress = &mut |text: &str| progress.show(text);
@@ -132,3 +136,6 @@ pub(super) fn check_machine(baseline: &Benchmark, machine: &Machine) -> Result<(
     }
     Err(format!("`{}` is from another kind of machine ({other}, not {machine})", baseline.name).into())
 }
+
+/// The scenarios for a URL may hold credentials.
+const ONLY_THE_OWNER: u32 = 0o700;

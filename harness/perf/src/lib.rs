@@ -67,6 +67,7 @@
 //! | `stats` | pure statistics | |
 
 pub mod bench;
+mod credentials;
 mod error;
 mod explain;
 pub mod gate;

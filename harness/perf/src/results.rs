@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use time::OffsetDateTime;
 
+use crate::credentials;
 use crate::error::Error;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
@@ -51,7 +52,7 @@ impl Origin {
         if let Some(program) = words.first_mut() {
             *program = Path::new(program).file_name().unwrap_or_default().to_owned();
         }
-        let command = words.iter().map(quoted).collect::<Vec<_>>().join(" ");
+        let command = credentials::command_line(&words).iter().map(quoted).collect::<Vec<_>>().join(" ");
         let (revision, program) = (revision(), String::new());
         Self { revision, program, command, unix_s: unix_s(), machine: Machine::this() }
     }

@@ -172,6 +172,31 @@ fn secrets_reach_the_server_and_no_report_or_stored_file() {
 }
 
 #[test]
+fn credentials_on_the_command_line_reach_the_server_and_no_report_or_stored_file() {
+    let (url, lines) = server();
+    let folder = Folder::new();
+    let bench = |query: &str, options: &[&str]| {
+        let url = format!("{url}/?key={query}");
+        let given =
+            ["--header", "Authorization: Bearer s3cret", "--header=Cookie: a=s3cret", "--body", "s3cret\n"];
+        let quick = ["--rounds=1", "--duration=200ms", "--saturation", "--connections=1"];
+        let ended = folder.regatta([&["bench", &url][..], &given, &quick, options].concat());
+
+        let seen: String = lines.try_iter().collect();
+        let sent = ["Authorization: Bearer s3cret", "Cookie: a=s3cret", &format!("/?key={query}")];
+        assert!(sent.iter().all(|part| seen.contains(part)), "{seen}");
+        let written = format!("{}{}", ended.text, all_text(folder.path()));
+        assert!(!written.contains("s3cret") && written.contains("Cookie: (hidden-"), "{written}");
+        ended
+    };
+
+    bench("s3cret", &["--save=before"]);
+    let compared = bench("other-s3cret", &["--baseline=before"]).text;
+    assert!(compared.contains("`http.url` was") && !compared.contains("headers"), "{compared}");
+    assert_ends(&bench("s3cret", &["--check=status == 201"]), 2, "a body is wrong");
+}
+
+#[test]
 #[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
 fn the_system_calls_of_a_program_do_not_show_the_secret_of_a_load() {
     let folder = Folder::new();

@@ -65,14 +65,15 @@ pub fn measure(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Measurement, Error> {
-    measure_named(suite, plan, &|file| scenario_name(results, file), progress)
+    measure_named(suite, plan, &|file| scenario_name(results, file), &[], progress)
 }
 
-/// The same, where `name_of` gives each file its name in the results.
+/// The same, where `name_of` gives each file its name in the results, and each `run` also gets `options`.
 pub(super) fn measure_named(
     suite: &Suite,
     plan: &Plan,
     name_of: &dyn Fn(&Path) -> String,
+    options: &[&str],
     progress: &mut dyn FnMut(&str),
 ) -> Result<Measurement, Error> {
     let (files, cells) = plan.files(&suite.info.vocabulary)?;
@@ -85,7 +86,8 @@ pub(super) fn measure_named(
     let monitor = HealthMonitor::start();
     let mut random = Random::apart(plan.seed, "bench");
     let filter = plan.filter.iter().flat_map(|text| ["--filter", text]);
-    let options: Vec<&str> = plan.long.then_some("--long").into_iter().chain(filter).collect();
+    let options: Vec<&str> =
+        plan.long.then_some("--long").into_iter().chain(filter).chain(options.iter().copied()).collect();
     let (mut runs, mut failures) = (Vec::new(), Vec::new());
     for round in 1..=plan.rounds {
         let mut order: Vec<usize> = (0..files.len()).collect();

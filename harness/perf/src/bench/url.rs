@@ -1,4 +1,5 @@
-//! Measures a running server without a file of the user's. The options become scenario files, which are stored with the result.
+//! Measures a running server without a file of the user's. The options become scenario files, which are stored with the result,
+//! but without what may be a credential.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use regatta_text::units::{duration_at_most, written};
 use toml::{Table, Value, toml};
 
 use super::measure::{Measurement, Plan, measure_named};
+use crate::credentials;
 use crate::error::Error;
 use crate::suite::Suite;
 
@@ -31,7 +33,7 @@ pub struct UrlLoad {
     /// The method [default: GET, or POST with --body].
     #[arg(long, value_name = "METHOD")]
     method: Option<String>,
-    /// Add a header. The command line is stored, so write a secret as {{env.NAME}}.
+    /// Add a header.
     #[arg(long, value_name = "NAME: VALUE")]
     header: Vec<String>,
     /// The body, which is JSON unless a header says otherwise.
@@ -69,7 +71,7 @@ impl UrlLoad {
 
     /// Like [`measure`](super::measure()), for the server at `url`.
     ///
-    /// The scenario files are written to `folder`, which must last until the result is stored.
+    /// The scenario files are written to `folder`, which must last until the result is stored, and which no other user may read.
     ///
     /// # Errors
     /// The URL or an option is wrong, or the program cannot be started.
@@ -83,12 +85,8 @@ impl UrlLoad {
     ) -> Result<Measurement, Error> {
         let Url { host, port, .. } = url.parse::<Url>().map_err(|error| error.to_string())?;
 
-        // In one file, a generator that is late for the latency would also take the figures of the saturation away.
         let mut paths = Vec::new();
-        for (id, mut load) in self.loads() {
-            load.insert("http".to_owned(), self.http(url)?.into());
-            let text = self.scenario(id, load).to_string();
-            let name = format!("{id}.toml");
+        for (name, text) in self.scenarios(url)? {
             if let Err(mistakes) = regatta_scenario::load_str(&name, &text, &suite.info.vocabulary) {
                 return Err(format!(
                     "the options make no valid load, so nothing was sent\n{}",
@@ -103,7 +101,34 @@ impl UrlLoad {
         // The name becomes a path, in which some systems allow no colon.
         let server = format!("{host}:{port}").replace(':', "-");
         let name = |file: &Path| format!("{server}/{}", file.file_stem().unwrap_or_default().display());
-        measure_named(suite, &Plan { paths, ..plan.clone() }, &name, progress)
+        // The folder of a round that fails has a copy of its file.
+        let reports = format!("--report={}", folder.join("runs").display());
+        let measurement =
+            measure_named(suite, &Plan { paths, ..plan.clone() }, &name, &[&reports], progress)?;
+
+        for (name, text) in self.without_credentials().scenarios(&credentials::url(url))? {
+            std::fs::write(folder.join(name), text)?;
+        }
+        Ok(measurement)
+    }
+
+    fn without_credentials(&self) -> Self {
+        Self {
+            header: self.header.iter().map(|text| credentials::header(text)).collect(),
+            body: self.body.as_deref().map(credentials::value),
+            ..self.clone()
+        }
+    }
+
+    /// The name and the text of each file.
+    fn scenarios(&self, url: &str) -> Result<Vec<(String, String)>, Error> {
+        // In one file, a generator that is late for the latency would also take the figures of the saturation away.
+        let mut files = Vec::new();
+        for (id, mut load) in self.loads() {
+            load.insert("http".to_owned(), self.http(url)?.into());
+            files.push((format!("{id}.toml"), self.scenario(id, load).to_string()));
+        }
+        Ok(files)
     }
 
     /// The id of each load, with the keys that pace it.

@@ -1,6 +1,6 @@
 //! Prepares a node's own `/tmp` and `/run`, for each world in which a node has mounts of its own.
 //!
-//! Both folders lie in the run's folder. The shared paths are mounted into them, and then they are mounted over the machine's.
+//! Both folders lie in the run's folder. They are mounted over the machine's, and then the shared paths are mounted into them.
 //! Only the node sees those mounts, so the harness never removes a shared file with the run's folder.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 pub const TMP: &str = "/tmp";
 /// A node's own folder that loses them.
 pub const RUN: &str = "/run";
+/// The same, in memory.
+pub const SHARED_MEMORY: &str = "/dev/shm";
 
 /// The usual mode of `/tmp`, which some programs check.
 const STICKY_FOR_ALL: u32 = 0o1777;
@@ -25,8 +27,6 @@ pub struct Visible {
     pub shared: BTreeSet<PathBuf>,
     /// The links by which those were named, with their targets.
     pub links: BTreeMap<PathBuf, PathBuf>,
-    /// The folders of which each node gets an empty one.
-    pub empty: BTreeSet<PathBuf>,
 }
 
 /// A node's own folder, ready to be mounted.
@@ -36,8 +36,8 @@ pub struct OwnFolder {
     pub place: PathBuf,
     /// Where it lies.
     pub path: PathBuf,
-    /// Each shared path with its place below `path`, in the order in which they are mounted.
-    pub shared: Vec<(PathBuf, PathBuf)>,
+    /// The shared paths below `place`. For each, `path` has a file or a folder to mount it on.
+    pub shared: Vec<PathBuf>,
 }
 
 impl Visible {
@@ -55,13 +55,12 @@ impl Visible {
         Ok(both.into_iter().flatten().collect())
     }
 
-    /// Prepares the folder `own` for the place of `root`.
-    fn replace(&self, root: &Path, own: &Path) -> io::Result<Option<OwnFolder>> {
-        let Some(mut shared) = self.below(root).filter(|_| root.is_dir()) else { return Ok(None) };
+    /// Prepares the folder `own` for the place of `root`, unless `root` is shared as a whole.
+    pub fn replace(&self, root: &Path, own: &Path) -> io::Result<Option<OwnFolder>> {
+        let Some(shared) = self.below(root).filter(|_| root.is_dir()) else { return Ok(None) };
         let inside = |path: &Path| Some(own.join(path.strip_prefix(root).ok()?));
         let create_parent = |path: &Path| path.parent().map_or(Ok(()), fs::create_dir_all);
 
-        self.empty.iter().filter_map(|folder| inside(folder)).try_for_each(fs::create_dir_all)?;
         for (link, target) in &self.links {
             if let Some(link) = inside(link).filter(|link| link.symlink_metadata().is_err()) {
                 create_parent(&link)?;
@@ -69,8 +68,6 @@ impl Visible {
             }
         }
 
-        // The path that holds `own` comes first. Later, its mount would bring a copy of each earlier mount with it.
-        shared.sort_by_key(|path| !own.starts_with(path));
         let mut folder = OwnFolder { place: root.to_owned(), path: own.to_owned(), shared: Vec::new() };
         for source in shared.into_iter().filter(|source| source.exists()) {
             let target = inside(source).expect("it lies below the root");
@@ -80,7 +77,7 @@ impl Visible {
                 create_parent(&target)?;
                 File::create_new(&target)?;
             }
-            folder.shared.push((source.to_owned(), target));
+            folder.shared.push(source.to_owned());
         }
         Ok(Some(folder))
     }

@@ -37,6 +37,7 @@ pub mod draft;
 pub mod judge;
 pub mod model;
 mod read;
+pub mod read_only;
 pub mod swarm;
 mod tree;
 mod vocabulary;

@@ -7,6 +7,7 @@
 // Each folder uses only those after it: `bugs`; `play` and `apart`; `verdict`; `observe` and `inject`; `session`.
 mod apart;
 mod bugs;
+mod host_files;
 mod hosting;
 mod inject;
 mod limits;

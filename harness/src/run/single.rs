@@ -24,7 +24,7 @@ use super::session::{RunOptions, Session, command};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
-use super::{apart, hosting, limits, programs};
+use super::{apart, host_files, hosting, limits, programs};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -281,7 +281,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             report.digest = Some(recorder.digest());
             report.notes.extend(sim.notes());
             explain_files(report, &context);
-            if let Some(files) = context.shared.folders.files().filter(|_| report.failure().is_some()) {
+            if let Some(files) = context.shared.folders.files().filter(|_| !report.findings.is_empty()) {
                 report.notes.extend(files.likely_causes());
             }
             limits::judge(&sim, report);
@@ -437,4 +437,5 @@ fn finish(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
         artifacts.logs = backend.logs();
         artifacts.logs.extend(context.logs.iter().flat_map(|logs| logs.texts()));
     }
+    host_files::explain(report);
 }

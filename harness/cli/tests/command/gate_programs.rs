@@ -113,7 +113,8 @@ fn a_program_that_takes_more_memory_is_a_regression() {
 
 #[test]
 fn a_slower_program_is_a_regression_although_the_base_is_disturbed_in_one_block() {
-    let folder = repository(&SCENARIO.replace("ready =", "env.STARTS = '{{env.STARTS}}'\nready ="), &[TIME]);
+    let scenario = SCENARIO.replace("ready =", "env.STARTS = '{{env.STARTS}}'\nready =");
+    let folder = repository(&format!("shared_paths = ['{{{{env.STARTS}}}}']{scenario}"), &[TIME]);
     folder.write("settings", "ms=50 mib=1");
     let starts = tempfile::NamedTempFile::new().expect("a file");
 
@@ -151,9 +152,25 @@ fn the_base_runs_its_own_command() {
 fn a_program_from_outside_of_the_project_is_the_same_on_both_sides() {
     let outside = Folder::new();
     let server = outside.write("server.py", SERVER.replace("MS", "20").replace("MIB", "1"));
-    let folder =
-        repository(&SCENARIO.replace("{{project}}/bin/server.py", &server.to_string_lossy()), &[MEMORY]);
+    let scenario = SCENARIO.replace("{{project}}/bin/server.py", &server.to_string_lossy());
+    let folder = repository(&format!("shared_paths = [{server:?}]{scenario}"), &[MEMORY]);
     assert_ends(&gate(&folder), 2, &["both sides run the same program on `web`", "no change of it can show"]);
+}
+
+#[test]
+fn build_may_write_to_the_project_and_a_program_that_does_is_told_the_key() {
+    let folder = repository(SCENARIO, &[TIME]);
+    folder.write("server.py", format!("open(__file__ + '.log', 'w')\n{SERVER}"));
+
+    let ended = folder.regatta(["bench", "--rounds=1"]);
+    assert!(
+        ended.text.contains("bin/server.py.log") && ended.text.contains("`shared_paths`"),
+        "{}",
+        ended.text
+    );
+    assert!(
+        folder.path().join("bin/server.py").exists() && !folder.path().join("bin/server.py.log").exists()
+    );
 }
 
 #[test]

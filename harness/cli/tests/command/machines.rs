@@ -1,13 +1,16 @@
-//! What a program finds on a node of the world `namespace`: its own `/tmp` and `/run`, and an interface with multicast.
+//! What a program finds on a node of the world `namespace`: its own `/tmp` and `/run`, the machine's files to read,
+//! and an interface with multicast.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, symlink};
 use std::os::unix::net::UnixListener;
+use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::folder::Folder;
-use crate::namespaces::{once, passes, run, shell};
+use crate::namespaces::{fails, once, one_program, passes, run, shell};
+use crate::restarts::WORLDS;
 
 const TWO_NODES: &str = "about = 'x'\nworlds = ['namespace']\nnode = [{ name = 'n', count = 2 }]\n";
 
@@ -36,72 +39,103 @@ fn each_node_has_its_own_tmp_and_run_and_a_restart_empties_only_run() {
 }
 
 #[test]
-fn a_folder_for_sockets_is_a_nodes_own_unless_the_key_shares_it() {
-    let (_outside, path) = outside(&["used", "made"]);
+fn a_path_that_the_file_spells_out_is_a_nodes_own_unless_the_key_shares_it() {
+    let (_outside, path) = outside(&["used"]);
     let socket = format!("{path}/used/socket");
     let _server = UnixListener::bind(&socket).expect("it listens");
 
-    let program =
-        format!("[[process]]\non = 'n'\nsetup = ['mkdir', '-p', '{path}/made']\ncommand = ['sleep', '99']\n");
-    // A second `mkdir` in the same folder would fail.
-    let takes = once("n", &format!("cd {path}/used && rm -f socket && mkdir socket {path}/made/socket"));
-    passes(&format!("{TWO_NODES}{program}{takes}"));
+    // The second `mkdir` would fail in a folder that is shared.
+    passes(&(TWO_NODES.to_owned() + &once("n", &format!("mkdir -p {path}/used && mkdir {socket}"))));
     assert!(fs::metadata(&socket).is_ok_and(|it| it.file_type().is_socket()));
 
     let sees = once("n", &format!("test -S {socket}"));
+    fails(
+        &format!("{TWO_NODES}{sees}"),
+        &[&format!("do not see the machine's `{socket}`"), "`shared_paths`"],
+    );
     passes(&format!("shared_paths = ['{socket}']\n{TWO_NODES}{sees}"));
     let (missing, _) = run(&format!("shared_paths = ['{path}/typo']\n{TWO_NODES}{sees}"));
     assert!(missing.code == Some(69) && missing.text.contains("typo` of `shared_paths`"), "{}", missing.text);
 }
 
 #[test]
-fn leftovers_of_locks_are_not_shared_and_notes_tell_what_became_of_each_named_path() {
-    let (_outside, path) = outside(&["made", "pids", "stale", "guessed", "meant"]);
-    let lock = tempfile::Builder::new().suffix(".lock").tempfile_in("/tmp").expect("a file");
-    let lock = lock.path().display();
-    drop(UnixListener::bind(format!("{path}/stale/socket")).expect("it listens"));
-
-    let program =
-        format!("[[process]]\non = 'n'\ncommand = ['sh', '-c', 'mkdir -p {path}/made; exec sleep 99']\n");
-    // Each of these names would be taken already if it were shared.
-    let takes = once("n", &format!("mkdir {lock} {path}/made/x {path}/pids/it.pid {path}/stale/socket"));
-    let names = once("n", &format!("ls {path}/stale {path}/guessed {path}/meant"));
-    let (ended, _) = run(&format!("shared_paths = ['{path}/meant']\n{TWO_NODES}{program}{takes}{names}"));
-
-    let text = ended.text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(ended.code, Some(0), "{text}");
-    for note in [
-        format!("all nodes share the machine's `{path}/guessed`, which the file names"),
-        format!("`{lock}` (the place of a lock or pid file)"),
-        format!("`{path}/made` (a program makes it with `mkdir`)"),
-        format!("`{path}/stale` (the place of a Unix socket)"),
-    ] {
-        assert!(text.contains(&note), "{note}: {text}");
-    }
-}
-
-#[test]
-fn programs_and_the_folders_that_a_file_names_stay_shared() {
-    let (outside, path) = outside(&["tool/bin", "tool/lib", "spelt", "by variable", "temporary", "unnamed"]);
+fn programs_and_the_paths_of_placeholders_can_be_read_and_not_changed() {
+    let (outside, path) = outside(&["tool/bin", "tool/lib", "by variable", "temporary", "unnamed"]);
     let at = |name| outside.path().join(name);
-    fs::write(at("tool/bin/tool"), "#!/bin/sh\ntouch $(dirname $0)/../lib/seen").expect("a file");
+    let is_read_only = r#"for it; do ls "$it" && touch "$it/new" 2>&1 | grep Read-only || exit; done"#;
+    fs::write(at("tool/bin/tool"), format!("#!/bin/sh\n{is_read_only}")).expect("a file");
     fs::set_permissions(at("tool/bin/tool"), Permissions::from_mode(0o755)).expect("a mode");
     symlink("tool", at("link")).expect("a link");
 
     let folder = Folder::new();
-    let script = format!("tool && cd {path}/spelt && test ! -e ../unnamed && touch seen ")
-        + r#""{{env.OUT}}/seen" {{project}}/seen $TMPDIR/seen"#;
+    let script = format!(
+        "tool {path}/link/lib '{{{{env.OUT}}}}' {{{{project}}}} && test ! -e {path}/unnamed && mktemp"
+    );
     folder.write("it.toml", TWO_NODES.to_owned() + &once("n1", &script));
     let mut command = folder.command();
     command.env("PATH", format!("{path}/link/bin:{}", std::env::var("PATH").expect("it is set")));
-    command.env("OUT", at("by variable")).env("TMPDIR", at("temporary"));
+    command.env("OUT", at("by variable")).env("TMPDIR", at("temporary")).env_remove("LANG");
     let ended = command.args(["run", "it.toml", "--time-factor", "3"]).output().expect("it starts");
 
     assert!(ended.status.success(), "{ended:?}");
-    for shared in [at("tool/lib"), at("spelt"), at("by variable"), at("temporary"), folder.path().to_owned()]
-    {
-        assert!(shared.join("seen").exists(), "{shared:?}");
+}
+
+#[test]
+fn a_program_changes_a_file_of_the_user_only_if_the_key_shares_it_and_the_report_says_so() {
+    let worlds = WORLDS.iter().flat_map(|world| ["/tmp", "/var/tmp", "/dev/shm"].map(|place| (world, place)));
+    // A simulated machine shows nothing of the host's `/dev/shm`.
+    for (world, place) in worlds.filter(|it| *it != (&"sim", "/dev/shm")) {
+        let home = tempfile::tempdir_in(place).expect("a folder");
+        let values = home.path().join("values");
+        fs::write(&values, "mine\n").expect("a file");
+
+        let folder = Folder::new();
+        let program = one_program(
+            "command = ['sh', '-c', 'touch /dev/shm/own && echo test >>$HOME/values && touch up && sleep 99']
+            ready = { command = ['test', '-e', 'up'] }\n[[step]]\nsleep = '10ms'",
+        );
+        let run = |keys: String| {
+            folder.write("it.toml", keys + &program);
+            let mut command = folder.command();
+            command.args(["run", "it.toml", "--time-factor=3", "--world", world]);
+            let output = command.env("HOME", home.path()).env_remove("LANG").output().expect("it starts");
+            let text = String::from_utf8_lossy(&output.stdout).into_owned();
+            (output.status.code(), text, fs::read_to_string(&values).expect("it is there"))
+        };
+
+        let (code, text, content) = run(String::new());
+        let names_both =
+            |line: &str| line.contains(&*values.to_string_lossy()) && line.contains("`shared_paths`");
+        assert!(code == Some(1) && text.lines().any(names_both), "{text}");
+        assert_eq!(content, "mine\n");
+
+        let (code, text, content) = run(format!("shared_paths = [{values:?}]\n"));
+        assert_eq!((code, &*content), (Some(0), "mine\ntest\n"), "{text}");
     }
+}
+
+#[test]
+fn a_mount_below_a_folder_is_as_writable_as_that_folder_also_for_a_user_who_is_not_root() {
+    let folder = Folder::new();
+    let outside = tempfile::tempdir_in("/var/tmp").expect("a folder");
+    let outside = outside.path().display();
+    let script = format!(
+        "touch {{{{project}}}}/out/disk/new && ! touch {{{{project}}}}/disk/new && ls {outside}/mark && ! rm {outside}/mark"
+    );
+    folder.write(
+        "it.toml",
+        format!("shared_paths = ['{{{{project}}}}/out']\n{TWO_NODES}{}", once("n", &script)),
+    );
+
+    // These mounts exist only in a namespace of this test.
+    let prelude = format!(
+        "mkdir -p disk out/disk && for it in disk out/disk {outside}; do mount -t tmpfs none $it; done && touch {outside}/mark &&
+        unshare --map-user=7 --map-group=7 \"$0\" run it.toml --time-factor=3 && ls out/disk/new"
+    );
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", &prelude, env!("CARGO_BIN_EXE_regatta")]);
+    let ended = command.current_dir(folder.path()).env("HOME", folder.path()).output().expect("it starts");
+    assert!(ended.status.success(), "{ended:?}");
 }
 
 #[test]

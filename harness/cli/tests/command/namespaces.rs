@@ -21,6 +21,8 @@ lists.all = { of = "web", each = "{{name}}={{ip}}", join = " " }
 ready = { http = { port = 80, path = "/about/me" }, contains = "{{name}}" }
 "#;
 
+const SHARES_PROJECT: &str = "shared_paths = ['{{project}}']\n";
+
 pub(crate) fn run(text: &str) -> (Ended, Folder) {
     let folder = Folder::new();
     folder.write("it.toml", text);
@@ -153,7 +155,8 @@ fn stop_waits_for_the_service_below_a_script_and_notices_its_crash() {
     let service = |handler: &str| format!(r#"trap "{handler}" TERM; touch up; while :; do sleep 0.02; done"#);
 
     let script = format!("sh -c '{}'; :", service("sleep 0.5; touch {{project}}/clean; exit"));
-    let folder = passes(&one_program(&format!("command = ['sh', '-c', '''{script}''']\n{stop}")));
+    let program = one_program(&format!("command = ['sh', '-c', '''{script}''']\n{stop}"));
+    let folder = passes(&format!("{SHARES_PROJECT}{program}"));
     assert!(folder.path().join("clean").exists());
 
     let crashes = service("kill -ABRT $$");
@@ -257,7 +260,7 @@ fn bench_shows_what_each_node_has_used() {
 fn check_runs_nothing_and_other_worlds_are_unsupported() {
     let folder = Folder::new();
     let file = one_program("command = ['touch', '{{project}}/ran']") + "[[step]]\nsleep = '1s'";
-    folder.write("it.toml", file.replace("about =", "worlds = ['process']\nabout ="));
+    folder.write("it.toml", format!("worlds = ['process']\n{SHARES_PROJECT}{file}"));
 
     assert_eq!(folder.regatta(["check", "it.toml"]).code, Some(0));
     let ended = folder.regatta(["run", "it.toml"]);
@@ -303,7 +306,7 @@ fn nothing_outlives_a_run_that_is_interrupted_or_killed() {
     let file = program.replace("{ name = 'n' }", "{ name = 'n' }, { name = 'other' }");
     let steps = "[[step]]\npause = { node = 'n' }\n".to_owned()
         + &shell("other", "touch {{project}}/paused; sleep 99");
-    folder.write("it.toml", file + &steps + "within = '1min'");
+    folder.write("it.toml", format!("{SHARES_PROJECT}{file}{steps}within = '1min'"));
     let temporary = folder.write("tmp/.keep", "").with_file_name("");
     let left = || fs::read_dir(&temporary).expect("a folder").count() - 1;
 

@@ -4,7 +4,7 @@ use crate::folder::Folder;
 use crate::namespaces::{one_program, shell};
 
 /// The worlds that run programs on this system.
-const WORLDS: &[&str] = if cfg!(all(target_arch = "x86_64", target_env = "gnu")) {
+pub(crate) const WORLDS: &[&str] = if cfg!(all(target_arch = "x86_64", target_env = "gnu")) {
     &["namespace", "sim"]
 } else {
     &["namespace"]

@@ -39,6 +39,7 @@ pub use process::{
 };
 pub use pulse::Pulse;
 pub use running::Running;
+pub use shared_paths::unseen_path;
 pub use sim::{SetUps, Sim, SimBackend, SimClock, SimPrograms};
 pub use tasks::Task;
 pub use udp::CAPTURE_BYTES;

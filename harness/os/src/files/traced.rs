@@ -69,7 +69,7 @@ pub(super) struct OfPrograms {
     pub(super) shown: Shown,
     /// As bytes, which compare much faster than paths.
     named: BTreeSet<OsString>,
-    /// The note on the first write to a read-only path.
+    /// The note on the last write to a read-only path. A program has got over the earlier ones, as it does with a cache.
     refused: Option<String>,
     /// The first files of `/proc` that programs could not open, although Linux has them.
     hidden: BTreeSet<String>,
@@ -167,16 +167,14 @@ impl TracedCaller {
         self.files.writes.has(&self.node, DiskFault::DiskFull)
     }
 
-    /// The program has got `EROFS` for this path, which it would not get in another world.
+    /// The program has got `EROFS` for this path.
     pub(crate) fn note_read_only(&self, path: &Path) {
-        self.files.lock().programs.refused.get_or_insert_with(|| {
-            format!(
-                "`{}` could not change `{}`, because the project and the files of this machine are read-only in `sim`; \
+        self.files.lock().programs.refused = Some(format!(
+            "`{}` could not change `{}`, because the project and the files of this machine are read-only; \
                  write to `{{{{data}}}}` or `/tmp`, or list the path in `shared_paths`",
-                self.node,
-                name_text(path)
-            )
-        });
+            self.node,
+            name_text(path)
+        ));
     }
 
     pub(crate) fn note_hidden(&self, path: &Path) {

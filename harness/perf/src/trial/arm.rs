@@ -8,9 +8,9 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use regatta_scenario::World;
 use regatta_scenario::document::format::FormatError;
 use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
+use regatta_scenario::{World, read_only};
 use serde::Deserialize;
 
 use crate::error::TrialError;
@@ -82,7 +82,9 @@ pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialErro
             }
             _ => found.message.clone(),
         });
-        return failed(Vec::from_iter(messages).join("; "));
+        // The result lacks the run's note on this.
+        let refused = read_only::line_in(&run.findings).filter(|_| run.world == World::Namespace.name());
+        return failed(Vec::from_iter(messages.chain(refused.map(read_only::explanation))).join("; "));
     }
     if run.figures.is_empty() {
         return failed("it measured nothing".to_owned());

@@ -76,7 +76,7 @@ pub struct Scenario {
     pub command_faults: Vec<CommandFault>,
     /// What a power cut must leave of real files.
     pub file_system: FileSystem,
-    /// What the nodes in `namespace` see of the machine's `/tmp` and `/run`, beside what the run needs or names elsewhere.
+    /// The paths of the machine that programs, and all nodes in `namespace`, may change.
     pub shared_paths: Vec<Template>,
     /// The bugs that `explore` sets aside: the reason for each signature.
     pub known: BTreeMap<String, String>,

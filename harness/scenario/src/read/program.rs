@@ -108,11 +108,11 @@ pub(super) fn shared_paths(f: &Fields<'_>) -> Vec<Template> {
                 "use only `{{project}}` and `{{env.NAME}}`",
             );
         } else if !text.starts_with('/') && !text.starts_with("{{") {
-            given.report("a shared path is absolute", "begin it with `/tmp`, `/run` or a placeholder");
+            given.report("a shared path is absolute", "begin it with `/` or a placeholder");
         }
         Some(path)
     });
-    paths.about("What the nodes in `namespace` see of the machine's `/tmp` and `/run`.").or_default()
+    paths.about("The paths of the machine that programs may change. All others are read-only.").or_default()
 }
 
 /// Reports a command that would read an empty history.

@@ -22,7 +22,7 @@ use crate::behaviour::machine::{Command, Group, Machine, Spawned, Stdout};
 use crate::program::files::CommandFiles;
 
 /// The variables that a command gets from the harness. Others would make a run depend on the shell that has started it.
-const INHERITED: [&str; 4] = ["PATH", "HOME", "LANG", "TMPDIR"];
+const INHERITED: [&str; 3] = ["PATH", "HOME", "LANG"];
 const NODE_OPTIONS: &str = "NODE_OPTIONS";
 /// As much as a buffered reader of the standard library takes.
 const READ_BYTES: usize = 8 << 10;

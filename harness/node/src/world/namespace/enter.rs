@@ -6,39 +6,36 @@
 use std::ffi::CStr;
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
-use rustix::fs::{Mode, OFlags};
-use rustix::mount::{MountFlags, mount, mount_bind_recursive};
+use rustix::fs::{CWD, Mode, OFlags};
+use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, mount, move_mount, open_tree};
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, send,
     sendmsg, socket_with,
 };
-use rustix::process::{getegid, geteuid};
+use rustix::process::{chdir, getegid, geteuid};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 use super::init;
-use super::mounts::{Bind, Mounts};
+use super::mounts::{Access, Bind, Mounts};
 
 /// The id of the user and the group `nobody`. A node sees it in place of root's, which PostgreSQL and others refuse.
 /// For the machine's files, the node is still root.
 const NOBODY: u32 = 65_534;
-const SHARED_MEMORY: &str = "/dev/shm";
 
 /// All that the new process needs, prepared.
 pub(super) struct Entrance {
     host_name: String,
-    binds: Vec<Bind>,
+    mounts: Mounts,
     /// The files of the kernel that are written, in order, with their texts.
     settings: [(&'static CStr, String); 5],
-    has_own_shared_memory: bool,
     /// Leads to the harness, and later belongs to init.
     control: OwnedFd,
 }
 
 impl Entrance {
-    pub(super) fn new(host_name: &str, mounts: Mounts, control: OwnedFd) -> io::Result<Self> {
+    pub(super) fn new(host_name: &str, mounts: Mounts, control: OwnedFd) -> Self {
         // Without privileges, a namespace can have only the caller's own ids.
         let inside = |id| if id == 0 { NOBODY } else { id };
         let (user, group) = (geteuid().as_raw(), getegid().as_raw());
@@ -49,18 +46,7 @@ impl Entrance {
             (c"/proc/sys/net/ipv4/ip_unprivileged_port_start", "0".to_owned()),
             (c"/proc/sys/net/ipv4/ping_group_range", format!("{0} {0}", inside(group))),
         ];
-
-        // What a killed program leaves there would outlive the run. But a new mount must not hide the run's own files.
-        let own = [mounts.run_folder, std::env::current_dir()?];
-        let has_own_shared_memory =
-            Path::new(SHARED_MEMORY).is_dir() && !own.iter().any(|path| path.starts_with(SHARED_MEMORY));
-        Ok(Self {
-            host_name: host_name.to_owned(),
-            binds: mounts.binds,
-            settings,
-            has_own_shared_memory,
-            control,
-        })
+        Self { host_name: host_name.to_owned(), mounts, settings, control }
     }
 
     /// Returns in the second process of the new namespaces. Before an error, it tells the harness what has failed.
@@ -80,15 +66,7 @@ impl Entrance {
             self.did(file.to_str().unwrap_or_default(), write(file, text))?;
         }
         self.did("setting the host name", rustix::system::sethostname(self.host_name.as_bytes()))?;
-        for Bind { source, target, stage } in &self.binds {
-            // Without privileges, a folder can be mounted only together with the mounts below it (mount_namespaces(7)).
-            self.did(stage, mount_bind_recursive(&**source, &**target))?;
-        }
-        // Where `/run` is shared, this daemon would look names up in the machine's own list of hosts.
-        let _not_installed = empty_folder(c"/run/nscd");
-        if self.has_own_shared_memory {
-            self.did("mounting /dev/shm", empty_folder(c"/dev/shm"))?;
-        }
+        self.mount_files()?;
 
         // SAFETY: as for this function.
         self.did("starting a first process", unsafe { init::leave_waiter() })?;
@@ -97,6 +75,31 @@ impl Entrance {
         self.did("opening a packet socket", self.send_sockets())?;
         // SAFETY: as for this function.
         self.did("starting the node", unsafe { init::leave_init(self.control.as_fd()) })
+    }
+
+    fn mount_files(&self) -> io::Result<()> {
+        let Mounts { protects_machine, empties_shared_memory, binds, current_folder } = &self.mounts;
+        for bind in binds {
+            self.did(&bind.stage, copy_source(bind))?;
+        }
+        if *protects_machine {
+            self.did("making the machine's files read-only", protect(CWD, c"/"))?;
+        }
+
+        // What a killed program leaves there would outlive the run.
+        if *empties_shared_memory {
+            self.did("mounting /dev/shm", empty_folder(c"/dev/shm"))?;
+        }
+        let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
+        for Bind { target, stage, copy, .. } in binds {
+            self.did(stage, copy.get().map_or(Ok(()), |copy| move_mount(copy, c"", CWD, &**target, flags)))?;
+        }
+        // Where `/run` is shared, this daemon would look names up in the machine's own list of hosts.
+        let _not_installed = empty_folder(c"/run/nscd");
+
+        // Until now, relative paths lead past the new mounts.
+        let _stays_read_only = chdir(&**current_folder);
+        Ok(())
     }
 
     /// A socket stays in the network in which it was made, so the harness can use these from outside.
@@ -123,6 +126,32 @@ impl Entrance {
 fn write(file: &CStr, text: &str) -> rustix::io::Result<()> {
     let file = rustix::fs::open(file, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
     rustix::io::write(file, text.as_bytes()).map(drop)
+}
+
+fn copy_source(bind: &Bind) -> rustix::io::Result<()> {
+    // Without privileges, a folder can be mounted only together with the mounts below it (mount_namespaces(7)).
+    let flags =
+        OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::AT_RECURSIVE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
+    let copy = open_tree(CWD, &*bind.source, flags)?;
+    if bind.access == Access::ReadOnly {
+        protect(copy.as_fd(), c"")?;
+    }
+    bind.copy.get_or_init(|| copy);
+    Ok(())
+}
+
+/// Makes a mount read-only, with all that is mounted below it. What the machine mounts later would be writable, so it stays out.
+fn protect(folder: BorrowedFd<'_>, path: &CStr) -> rustix::io::Result<()> {
+    // A `struct mount_attr`: what to set, what to clear, the propagation, and a user namespace.
+    let attributes: [u64; 4] = [libc::MOUNT_ATTR_RDONLY, 0, libc::MS_PRIVATE as _, 0];
+    let folder = libc::c_long::from(folder.as_raw_fd());
+    let flags = libc::c_long::from(libc::AT_RECURSIVE | libc::AT_EMPTY_PATH);
+    let bytes = size_of_val(&attributes);
+    // SAFETY: the kernel only reads the path and the attributes, which outlive the call.
+    init::checked(unsafe {
+        libc::syscall(libc::SYS_mount_setattr, folder, path.as_ptr(), flags, attributes.as_ptr(), bytes)
+    })
+    .map(drop)
 }
 
 fn empty_folder(path: &CStr) -> rustix::io::Result<()> {

@@ -43,10 +43,6 @@ impl RunFolder {
         Ok(Self { path: folder.keep(), _lock: lock })
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
-    }
-
     /// The folder with a node's `/tmp` and `/run`.
     pub(super) fn machine(&self, node: &str) -> PathBuf {
         self.path.join(MACHINES).join(node)

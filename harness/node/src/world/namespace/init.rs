@@ -111,7 +111,7 @@ unsafe fn close_range(first: u32, last: u32) -> Result<()> {
     checked(unsafe { libc::syscall(libc::SYS_close_range, first, last, flags) }).map(drop)
 }
 
-fn checked(result: libc::c_long) -> Result<libc::c_long> {
+pub(super) fn checked(result: libc::c_long) -> Result<libc::c_long> {
     let error = || Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO);
     if result < 0 { Err(error()) } else { Ok(result) }
 }

@@ -1,15 +1,16 @@
 //! Starts the program of each node on a machine of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta_os::NodeIndex;
+use regatta_os::mounts::real;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Action;
 
@@ -28,7 +29,7 @@ use crate::world::process::{ASK_VERSION, Enclosure as _, Launched, Launcher, NOD
 use crate::world::shared_paths::{self, SharedPaths};
 
 /// What to do where a machine cannot be made. Each of these systems fails at another stage.
-const REMEDY: &str = "it needs Linux 5.9 with the module veth, and user namespaces without privileges\n\
+const REMEDY: &str = "it needs Linux 5.12 with the module veth, and user namespaces without privileges\n\
     on Ubuntu 24.04: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0\n\
     in Docker: docker run --privileged\n\
     elsewhere: sudo sysctl user.max_user_namespaces=10000";
@@ -38,6 +39,8 @@ pub struct NamespaceLauncher {
     scenario: Arc<Scenario>,
     switch: Arc<Switch>,
     shared: SharedPaths,
+    /// The data folders, and the entries of `shared_paths`.
+    writable: BTreeSet<PathBuf>,
     machines: Mutex<Vec<Arc<Machine>>>,
     /// `None` once the run is over.
     folder: Mutex<Option<RunFolder>>,
@@ -47,9 +50,17 @@ impl NamespaceLauncher {
     /// Prepares a run. It has to be [closed](Self::close).
     pub fn open(scenario: Arc<Scenario>, seed: u64) -> io::Result<Self> {
         let folder = RunFolder::new(&shared_paths::hosts(&scenario, address_of))?;
-        let shared = SharedPaths::of(&scenario, folder.path());
+        let shared = SharedPaths::of(&scenario, &folder.data());
+        let writable = shared_paths::listed(&scenario).chain([folder.data()]).map(real).collect();
         let folder = Mutex::new(Some(folder));
-        Ok(Self { scenario, switch: Switch::start(seed)?, shared, machines: Mutex::default(), folder })
+        Ok(Self {
+            scenario,
+            switch: Switch::start(seed)?,
+            shared,
+            writable,
+            machines: Mutex::default(),
+            folder,
+        })
     }
 
     /// Tries to make a machine for this program, which is asked only for its version.
@@ -95,7 +106,7 @@ impl NamespaceLauncher {
         let slow = (lost > 0).then(|| {
             format!("the switch between the nodes was too slow for {lost} frames, and dropped them")
         });
-        slow.into_iter().chain(shared_paths::note()).chain(self.shared.notes()).collect()
+        slow.into_iter().chain(shared_paths::note()).collect()
     }
 
     fn machine(&self, command: Command, index: NodeIndex) -> io::Result<(Machine, std::process::Child)> {
@@ -110,7 +121,12 @@ impl NamespaceLauncher {
 
         let mut shared = self.shared.clone();
         shared.add(Path::new(command.get_program()));
-        let mounts = Mounts::prepare(self.folder.lock().as_ref().ok_or_else(is_over)?, name, &shared);
+        let mounts = Mounts::prepare(
+            self.folder.lock().as_ref().ok_or_else(is_over)?,
+            name,
+            &shared.visible,
+            &self.writable,
+        );
         let mounts =
             mounts.map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
         let spent = SpentTime::of(&self.folder.lock().as_ref().ok_or_else(is_over)?.data(), name);
@@ -128,6 +144,8 @@ impl NamespaceLauncher {
         let mut command = Command::new(program);
         // The node's parent is init.
         command.env(NODE_VARIABLE, "1").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        // The machine's folder is read-only, and the node has its own `/tmp`.
+        command.env_remove("TMPDIR");
         let (machine, process) = self.machine(command, launch.index)?;
 
         let machine = Arc::new(machine);

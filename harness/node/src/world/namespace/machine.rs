@@ -76,7 +76,7 @@ impl Machine {
         let (control, inner) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         set_socket_timeout(&control, Timeout::Recv, Some(ANSWER_WITHIN))?;
-        let entrance = Entrance::new(role.name, mounts, inner)?;
+        let entrance = Entrance::new(role.name, mounts, inner);
         // SAFETY: the closure runs just after `fork`, and neither allocates nor locks.
         unsafe { command.pre_exec(move || entrance.enter()) };
         // Ctrl-C in a terminal reaches only the harness.

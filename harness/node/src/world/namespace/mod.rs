@@ -15,7 +15,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `folder` | the run's folder, and those that killed runs have left |
-//! | `mounts` | each node's own `/tmp` and `/run` |
+//! | `mounts` | what a node sees of the machine's files, and what it may change |
 //! | `enter`, `init` | what runs between `fork` and `exec` |
 //! | `interface` | the node's address, and the switch's end of its cable |
 //! | `packet`, `switch` | reads packets; passes, delays or drops them |

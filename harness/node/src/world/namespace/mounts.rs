@@ -1,47 +1,95 @@
-//! Prepares the files that make a node a machine of its own: its `/tmp`, its `/run` and its list of hosts.
+//! Plans the files of a node: the machine's, read-only, and over those its own folders and the paths that it may change.
 
+use std::collections::BTreeSet;
 use std::ffi::CString;
-use std::io;
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::{env, fs, io};
 
-use regatta_os::mounts::real;
+use regatta_os::mounts::{SHARED_MEMORY, Visible, real, remove_tree};
 
 use super::folder::RunFolder;
-use crate::world::shared_paths::SharedPaths;
 
 /// The mounts for one start of a node.
 pub(super) struct Mounts {
-    pub(super) run_folder: PathBuf,
+    /// False only if the file shares `/`.
+    pub(super) protects_machine: bool,
+    /// Whether `/dev/shm` becomes a new file system in memory.
+    pub(super) empties_shared_memory: bool,
     /// In the order in which they are made.
     pub(super) binds: Vec<Bind>,
+    pub(super) current_folder: CString,
 }
 
-/// Makes a file or a folder appear at another place.
+/// Makes a file or a folder of the machine appear at a place.
 pub(super) struct Bind {
     pub(super) source: CString,
     pub(super) target: CString,
+    pub(super) access: Access,
     /// What a message says has failed.
     pub(super) stage: String,
+    /// The new process copies the source's mounts before it protects or hides any.
+    pub(super) copy: OnceLock<OwnedFd>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    ReadOnly,
+    /// The same as outside of the node.
+    Unchanged,
 }
 
 impl Mounts {
-    /// As on a machine that restarts, `/tmp` keeps its files and `/run` loses them.
-    pub(super) fn prepare(folder: &RunFolder, node: &str, paths: &SharedPaths) -> io::Result<Self> {
-        let mut mounts = Self { run_folder: real(folder.path()), binds: Vec::new() };
-        for own in paths.visible.prepare(&folder.machine(node))? {
-            own.shared.iter().try_for_each(|(source, target)| mounts.bind(source, target, source))?;
-            mounts.bind(&own.path, &own.place, &own.place)?;
-        }
-        let hosts = Path::new("/etc/hosts");
-        mounts.bind(&real(folder.hosts()), hosts, hosts)?;
-        Ok(mounts)
-    }
+    /// As on a machine that restarts, `/tmp` keeps its files, and `/run` and `/dev/shm` lose them.
+    pub(super) fn prepare(
+        folder: &RunFolder,
+        node: &str,
+        visible: &Visible,
+        writable: &BTreeSet<PathBuf>,
+    ) -> io::Result<Self> {
+        let machine = folder.machine(node);
+        let mut own_folders = visible.prepare(&machine)?;
 
-    fn bind(&mut self, source: &Path, target: &Path, shown: &Path) -> io::Result<()> {
-        let text = |path: &Path| CString::new(path.as_os_str().as_bytes());
-        let stage = format!("mounting {}", shown.display());
-        self.binds.push(Bind { source: text(source)?, target: text(target)?, stage });
-        Ok(())
+        // A new file system would have no place to mount a shared path on.
+        let shared_memory = real(SHARED_MEMORY);
+        let shares_memory = visible.shared.iter().any(|path| path.starts_with(&shared_memory));
+        if shares_memory {
+            let own = machine.join("shm");
+            remove_tree(&own)?;
+            fs::create_dir(&own)?;
+            own_folders.extend(visible.replace(&shared_memory, &own)?);
+        }
+
+        let mut binds = Vec::new();
+        for own in own_folders {
+            binds.push(Bind::new(&own.path, &own.place, Access::Unchanged)?);
+            for path in &own.shared {
+                binds.push(Bind::new(path, path, Access::ReadOnly)?);
+            }
+        }
+        for path in writable.iter().filter(|path| path.parent().is_some()) {
+            binds.push(Bind::new(path, path, Access::Unchanged)?);
+        }
+        binds.push(Bind::new(&folder.hosts(), Path::new("/etc/hosts"), Access::ReadOnly)?);
+
+        Ok(Self {
+            protects_machine: !writable.contains(Path::new("/")),
+            empties_shared_memory: !shares_memory && shared_memory.is_dir(),
+            binds,
+            current_folder: text(&env::current_dir()?)?,
+        })
     }
+}
+
+impl Bind {
+    fn new(source: &Path, target: &Path, access: Access) -> io::Result<Self> {
+        let stage = format!("mounting {}", target.display());
+        Ok(Self { source: text(source)?, target: text(target)?, access, stage, copy: OnceLock::new() })
+    }
+}
+
+fn text(path: &Path) -> io::Result<CString> {
+    Ok(CString::new(path.as_os_str().as_bytes())?)
 }

@@ -15,7 +15,7 @@ use regatta_text::name_text;
 use super::paths::below_root;
 use super::system_files;
 use crate::files::Files;
-use crate::mounts::{RUN, TMP, own_run, real};
+use crate::mounts::{RUN, SHARED_MEMORY, TMP, own_run, real};
 use crate::programs::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
@@ -27,7 +27,6 @@ const LINKS: [(&str, &str); 4] = [
     ("/dev/stdout", "/proc/self/fd/1"),
     ("/dev/stderr", "/proc/self/fd/2"),
 ];
-const SHARED_MEMORY: &str = "/dev/shm";
 /// Holds the files that are mounted over those of `/etc`.
 const SETTINGS: &str = "/regatta/etc";
 
@@ -174,7 +173,7 @@ impl<'a> Builder<'a> {
             {
                 self.bind(&own.path, usual)?;
             }
-            for (path, _) in &own.shared {
+            for path in &own.shared {
                 self.bind(path, path)?;
                 self.protect(path)?;
             }

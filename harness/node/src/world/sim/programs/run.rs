@@ -36,7 +36,6 @@ pub struct SimPrograms {
     pub(super) set_ups: SetUps,
     /// The first thing that the host has refused to the harness. It is no fault of a program.
     refusal: OnceLock<String>,
-    notes: Vec<String>,
     remover: Mutex<Option<Remover>>,
 }
 
@@ -66,7 +65,6 @@ impl SimPrograms {
 
         let project = shared_paths::project();
         let paths = SharedPaths::of(scenario, &project);
-        let notes = paths.notes().chain(shared_paths::note()).collect();
         let layout = Layout {
             data: PathBuf::new(),
             project,
@@ -87,8 +85,7 @@ impl SimPrograms {
         let tracer = Programs::new(sim.system.clone(), threads, files.clone(), sim.seed, settings)?;
 
         let remover = Mutex::new(Some(remover));
-        let programs =
-            Self { tracer, files, logs, root, layout, set_ups, refusal: OnceLock::new(), notes, remover };
+        let programs = Self { tracer, files, logs, root, layout, set_ups, refusal: OnceLock::new(), remover };
         Ok(sim.programs.get_or_init(|| Arc::new(programs)).clone())
     }
 
@@ -113,7 +110,7 @@ impl SimPrograms {
 
     /// What limits the worth of the run, each as a sentence.
     pub fn notes(&self) -> Vec<String> {
-        [self.tracer.notes(), self.notes.clone()].concat()
+        self.tracer.notes()
     }
 
     /// What a replay needs to find unchanged, by its name in a message: programs, other files, variables and the host.

@@ -15,6 +15,7 @@ mod many;
 mod observe;
 mod play;
 pub(crate) mod programs;
+mod secrets;
 mod session;
 mod single;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use regatta_node::world::{Pulse, SetUps, Sim};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
-use regatta_scenario::model::{Load, ValueSource};
+use regatta_scenario::model::Load;
 
 use super::limits::{self, LIMIT};
 use super::play::{STANDSTILL, STANDSTILL_MIN};
@@ -122,13 +122,11 @@ pub(crate) fn changed<'a>(then: &'a BTreeMap<String, String>, now: &RunReport) -
     if changed.is_empty() { unused } else { changed }
 }
 
-/// Whether a load logs in, keeps a value, or sends a value from the environment.
+/// Whether the file reads the environment, or a load logs in or keeps a value.
 fn has_secrets(scenario: &Scenario) -> bool {
-    scenario.loads.iter().filter_map(Load::http).any(|http| {
-        !http.login.is_empty()
-            || http.requests().any(|request| !request.keep.is_empty())
-            || !http.names_in(ValueSource::Environment).is_empty()
-    })
+    let mut loads = scenario.loads.iter().filter_map(Load::http);
+    !scenario.variables().is_empty()
+        || loads.any(|http| !http.login.is_empty() || http.requests().any(|request| !request.keep.is_empty()))
 }
 
 /// Removes the quoted bytes and paths from each call. A program may pass a secret on in pieces, or in any encoding, so a search

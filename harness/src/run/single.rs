@@ -24,7 +24,7 @@ use super::session::{RunOptions, Session, command};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
-use super::{apart, host_files, hosting, limits, programs};
+use super::{apart, host_files, hosting, limits, programs, secrets};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -97,6 +97,8 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     for message in missing {
         report.add(Outcome::Unsupported, "world", message);
     }
+    // This comes first, so that the signature of a bug has no secret either.
+    secrets::remove(&mut report);
     super::bugs::sort_out(&mut report, &options.behaviours);
     report.judge();
     report.duration = begun.elapsed();

@@ -50,6 +50,8 @@ mod run_steps;
 mod runs;
 mod saved;
 mod scenario_files;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod secrets;
 mod signals;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
 mod simulated_programs;

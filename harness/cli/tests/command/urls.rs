@@ -47,7 +47,7 @@ pub(crate) fn assert_ends(ended: &Ended, code: i32, text: &str) {
     assert!(ended.code == Some(code) && ended.text.contains(text), "{:?}\n{}", ended.code, ended.text);
 }
 
-fn all_text(path: &Path) -> String {
+pub(crate) fn all_text(path: &Path) -> String {
     match fs::read_dir(path) {
         Ok(entries) => entries.map(|entry| all_text(&entry.expect("an entry").path())).collect(),
         Err(_) => String::from_utf8_lossy(&fs::read(path).expect("a file")).into_owned(),

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::child::{Child, Role};
 use super::files::{CommandFiles, CommandOf, Transcript};
 use super::output::LastLines;
-use super::template::{fill, reads_environment};
+use super::template::fill;
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
 use crate::behaviour::machine::Stdout;
@@ -119,7 +119,7 @@ pub(super) async fn attempt(probe: &Probe, transcript: Option<&Path>, setup: &Se
     }
     let last = LastLines::default();
     answer.text.lines().for_each(|line| last.push(line));
-    let lacks = if probe.contains.as_ref().is_some_and(reads_environment) {
+    let lacks = if probe.contains.as_ref().is_some_and(|text| !text.variables().is_empty()) {
         "the answer lacks the text of `contains`, which has a value from the environment".to_owned()
     } else {
         format!("the answer lacks {wanted:?}")

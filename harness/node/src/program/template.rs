@@ -65,15 +65,6 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
     Ok(text)
 }
 
-/// Whether the text may have a secret, which no message may show.
-pub(super) fn reads_environment(template: &Template) -> bool {
-    template.0.iter().any(|piece| match piece {
-        Piece::Variable(_) => true,
-        Piece::List(list) => reads_environment(&list.each),
-        _ => false,
-    })
-}
-
 fn about(node: &str, fact: NodeFact, setup: &Setup) -> Result<OsString, String> {
     let host = setup.shared.hosts().iter().find(|host| host.name == node);
     let host = host.ok_or_else(|| format!("the run has no node `{node}`"))?;

@@ -447,6 +447,11 @@ impl CrashedDisks {
         self.remover = self.folder.is_some().then(|| Arc::new(remover));
     }
 
+    /// Removes the disks that are kept.
+    pub fn forget_files(&mut self) {
+        self.folder = None;
+    }
+
     /// Copies the disks that are kept to a path that is free, if there are any.
     pub fn copy_to(&self, path: &Path) -> io::Result<()> {
         self.folder.iter().try_for_each(|folder| Disk::mount(&folder.0.0)?.tree().write(path))

@@ -1,11 +1,12 @@
 //! Programs that nodes run as they are, and the placeholders in their commands.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_types::words;
 
-use super::{Action, Rule, Scenario, Target, World};
+use super::{Action, Load, Rule, Scenario, Target, ValueSource, World};
 
 /// The `behaviour` of a process that is a program.
 pub const PROGRAM_BEHAVIOUR: &str = "command";
@@ -53,22 +54,38 @@ impl Program {
 impl Scenario {
     /// Every command that a node may run: programs, their set-ups and probes, steps, expectations and faults.
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
+        let of_programs =
+            self.programs().flat_map(|(_, program)| std::iter::once(&program.command).chain(&program.setup));
+        let of_faults =
+            self.command_faults.iter().flat_map(|it| std::iter::once(&it.command).chain(&it.undo));
+        of_programs.chain(self.probes().filter_map(Probe::command)).chain(of_faults)
+    }
+
+    /// Those of programs, and the steps and expectations `run`.
+    fn probes(&self) -> impl Iterator<Item = &Probe> {
         let of_programs = self.programs().flat_map(|(_, program)| {
             let states = program.states.iter().map(|(_, probe)| probe);
-            let probes = program.ready.iter().map(|(probe, _)| probe).chain(states);
-            std::iter::once(&program.command).chain(&program.setup).chain(probes.filter_map(Probe::command))
+            program.ready.iter().map(|(probe, _)| probe).chain(states)
         });
         let of_steps = self.steps.iter().filter_map(|step| match &step.action {
-            Action::Run(run) => run.probe.command(),
+            Action::Run(run) => Some(&run.probe),
             _ => None,
         });
         let expected = self.expectations.iter().filter_map(|expectation| match &expectation.rule {
-            Rule::Command { run, .. } => run.probe.command(),
+            Rule::Command { run, .. } => Some(&run.probe),
             _ => None,
         });
-        let of_faults =
-            self.command_faults.iter().flat_map(|it| std::iter::once(&it.command).chain(&it.undo));
-        of_programs.chain(of_steps).chain(expected).chain(of_faults)
+        of_programs.chain(of_steps).chain(expected)
+    }
+
+    /// The name in each `{{env.NAME}}`, wherever it stands.
+    #[must_use]
+    pub fn variables(&self) -> BTreeSet<&str> {
+        let wanted = self.probes().filter_map(|probe| probe.contains.as_ref());
+        let texts = self.templates().chain(wanted).chain(&self.shared_paths);
+        let sent =
+            self.loads.iter().filter_map(Load::http).flat_map(|it| it.names_in(ValueSource::Environment));
+        texts.flat_map(Template::variables).chain(sent).collect()
     }
 
     /// Whether it has any [command](Self::commands).
@@ -201,6 +218,17 @@ impl RunCommand {
 pub struct Template(pub Vec<Piece>);
 
 impl Template {
+    /// The name in each of its `{{env.NAME}}`.
+    #[must_use]
+    pub fn variables(&self) -> Vec<&str> {
+        let names = self.0.iter().flat_map(|piece| match piece {
+            Piece::Variable(name) => vec![name.as_str()],
+            Piece::List(list) => list.each.variables(),
+            _ => Vec::new(),
+        });
+        names.collect()
+    }
+
     fn uses_project(&self) -> bool {
         self.0.iter().any(|piece| match piece {
             Piece::List(list) => list.each.uses_project(),

@@ -5,7 +5,6 @@
 //! with an empty cache and with a full one. Any other set-up runs within each run.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -201,30 +200,25 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// Covers all that a set-up depends on, except the files that it reads. `None` if it depends on the seed.
+/// Covers all that a set-up depends on, except the files that it reads. `None` if its result must not be kept.
 fn key(scenario: &Scenario, process: &Process, program: &Program) -> Option<String> {
     let commands = program.setup.iter().flat_map(|command| command.templates());
-    let texts = commands.chain(program.files.iter().map(|(_, text)| text));
-    let values: Vec<_> = texts.map(values_in).collect::<Option<_>>()?;
+    if !commands.chain(program.files.iter().map(|(_, text)| text)).all(may_be_cached) {
+        return None;
+    }
     let nodes = Vec::from_iter(scenario.nodes.iter().map(|node| (&node.name, &node.group)));
 
-    let of_file =
-        (&process.label, &process.on, &program.files, &program.setup, values, nodes, subnet_of(scenario));
+    let of_file = (&process.label, &process.on, &program.files, &program.setup, nodes, subnet_of(scenario));
     let of_host =
         (Stamp::of(&platform::this_program()), shared_paths::project(), Vec::from_iter(inputs::of_host()));
     Some(hex(digest(&SHA256, format!("{of_file:?} {of_host:?}").as_bytes()).as_ref()))
 }
 
-/// The values of the variables in a text. `None` if one is not set, or if the text has the seed.
-fn values_in(template: &Template) -> Option<Vec<OsString>> {
-    let mut values = Vec::new();
-    for piece in &template.0 {
-        match piece {
-            Piece::Seed | Piece::History | Piece::Requests { .. } => return None,
-            Piece::Variable(name) => values.push(std::env::var_os(name)?),
-            Piece::List(list) => values.extend(values_in(&list.each)?),
-            Piece::Text(_) | Piece::Node(..) | Piece::Project => {}
-        }
-    }
-    Some(values)
+/// Whether a text is the same in each run, and has no value from the environment, which may be a secret.
+fn may_be_cached(template: &Template) -> bool {
+    template.0.iter().all(|piece| match piece {
+        Piece::Seed | Piece::History | Piece::Requests { .. } | Piece::Variable(_) => false,
+        Piece::List(list) => may_be_cached(&list.each),
+        Piece::Text(_) | Piece::Node(..) | Piece::Project => true,
+    })
 }

@@ -11,13 +11,15 @@ use regatta_perf::report::Report;
 use regatta_perf::results::{self, Document};
 use regatta_perf::self_test::SelfTest;
 use regatta_perf::tiers::Verdict;
+use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::explore::{self, Exploration};
 use regatta_scenario::document::{FORMAT, Machine, RunDocument};
 use serde_json::{Value, json};
 
 use crate::folder::Folder;
 
-const RELEASES: [&str; 6] = ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572"];
+const RELEASES: [&str; 7] =
+    ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572", "6acead8b"];
 /// The machines that the fixtures are from.
 const MACHINES: [&str; 2] = ["8309fa16342d4ef6", "387a4fd2ca13f3c4"];
 
@@ -127,11 +129,22 @@ fn documents(project: &Folder) -> Vec<(Value, Value)> {
         ["run.json", "before/manifest.json", "gate/manifest.json"].map(|name| runs.join(name));
     let self_test = self_test_file(project);
     vec![
-        (json_of(&run), json!(FORMAT.read::<RunDocument>(&run).expect("readable"))),
+        (json_of(&run), read_run(&run)),
         (json_of(&bench), json!(read::<Benchmark>(&bench))),
         (json_of(&gate), json!(read::<GateResult>(&gate))),
         (json_of(&self_test), json!(read::<SelfTest>(&self_test))),
     ]
+}
+
+/// [`RunDocument`] has no field for the evidence of a run, so that is read with its own type.
+fn read_run(file: &Path) -> Value {
+    let mut document = json!(FORMAT.read::<RunDocument>(file).expect("readable"));
+    for (index, stored) in json_of(file)["scenarios"].as_array().expect("a list").iter().enumerate() {
+        let evidence: Option<Evidence> =
+            serde_json::from_value(stored["evidence"].clone()).expect("readable");
+        document["scenarios"][index]["evidence"] = json!(evidence);
+    }
+    document
 }
 
 /// A stored value, unless it says how much worse a rate is. If the base's is higher by `x`, the head's is lower by `x / (1 + x)`.
@@ -172,7 +185,7 @@ fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
 
 #[test]
 fn every_field_that_c8fd2e4f_and_later_releases_stored_keeps_its_place_and_value() {
-    for project in ["c8fd2e4f", "a345edf7", "da456825", "0440d572"].map(project) {
+    for project in ["c8fd2e4f", "a345edf7", "da456825", "0440d572", "6acead8b"].map(project) {
         for (stored, now) in documents(&project) {
             assert_keeps_every_field(&stored, &now);
         }
@@ -302,8 +315,8 @@ fn a_stored_scenario_that_check_refuses_is_replayed_with_a_warning() {
 fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
     let project = project("d55e2d3");
     ends(&project, "bench --stored before", 0, "Latency");
-    let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572"].map(self::project);
-    let [second, third, fourth, fifth, sixth] =
+    let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825", "0440d572", "6acead8b"].map(self::project);
+    let [second, third, fourth, fifth, sixth, seventh] =
         projects.each_ref().map(|project| project.path().join("results/runs/before").display().to_string());
     let pairs = [
         ("before", &*second),
@@ -317,6 +330,8 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&fifth, "before"),
         (&fifth, &sixth),
         (&sixth, "before"),
+        (&sixth, &seventh),
+        (&seventh, "before"),
     ];
     for (baseline, run) in pairs {
         let report =
@@ -473,6 +488,17 @@ fn a_replay_finds_the_scenario_file_from_any_folder_and_after_the_project_has_mo
     fs::rename(folder.path().join("project"), folder.path().join("moved")).expect("renamed");
     folder.write("moved/s/b.toml", SHORT);
     assert!(from("moved", &["replay", "b@sim-1"]).contains("b.toml has changed since"));
+}
+
+#[test]
+fn the_snapshots_that_a_release_accepted_are_compared() {
+    let project = project("6acead8b");
+    ends(&project, "run scenarios/views", 0, "3 snapshots");
+
+    let file = "scenarios/views/all.toml";
+    let scenario = fs::read_to_string(project.path().join(file)).expect("readable");
+    project.write(file, scenario.replace(r#"name = "local""#, r#"name = "renamed""#));
+    ends(&project, "run scenarios/views", 1, "svc/echo [local, svc/echo]");
 }
 
 #[test]

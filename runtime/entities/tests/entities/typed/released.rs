@@ -1,4 +1,5 @@
-//! The stores of format 3 in `tests/released`, which the template of a release wrote until its node was killed.
+//! The stores of format 3 in `tests/released`, which the template of a release wrote until its node was killed, and
+//! a store with the record of a busy wallet.
 //!
 //! The types here have the stored fields and names of those templates. Today's template is free to change.
 
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::entities::postgres::Server;
 use crate::entities::released::soon_after;
-use crate::entities::world::{LONG, identity, run};
+use crate::entities::world::{LONG, bind, identity, run};
 
 #[test]
 fn the_sqlite_file_of_a_release_with_a_roster_opens_whole() {
@@ -40,6 +41,38 @@ fn the_sqlite_file_of_a_release_with_fingerprints_opens_whole() {
 #[ignore = "needs PostgreSQL"]
 fn the_postgres_tables_of_a_release_with_fingerprints_open_whole() {
     postgres_opens_whole(&WITH_FINGERPRINTS);
+}
+
+#[test]
+fn the_sqlite_file_of_6acead8b_opens_whole() {
+    sqlite_opens_whole(&WITH_HORIZONS);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_postgres_tables_of_6acead8b_open_whole() {
+    postgres_opens_whole(&WITH_HORIZONS);
+}
+
+/// One node has deposited a coin, and a second node 40 more. So only the horizons in the record still name the first node.
+#[test]
+fn the_record_of_a_busy_entity_keeps_its_state_and_the_horizon_of_each_caller() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let copy = folder.path().join("busy.db");
+    fs::copy(WITH_HORIZONS.fixture("busy.db"), &copy).expect("it is copied");
+
+    run(async {
+        let store = SharedStore::connect(&copy.display().to_string()).expect("a store");
+        let node = bind("n0", soon_after(BUSY_WRITTEN_AT), &identity(), 1);
+        let service = Service::new().entity::<Wallet>().settings(|all| all.shards(1).start_timeout(LONG));
+        let client = service.host(&node, store.clone()).await.expect("the node hosts").with_timeout(LONG);
+        assert_eq!(client.call(Wallet::at("busy"), Deposit { coins: 1 }).await.expect("it replies"), 42);
+
+        // The deposit has replaced the record. A horizon that had not been read would be missing from the new one.
+        let record = store.load("wallet", 0, "busy").await.expect("readable").expect("a record");
+        let horizon = postcard::to_allocvec(&FIRST_CALLERS_HORIZON).expect("numbers can be encoded");
+        assert!(record.windows(horizon.len()).any(|part| part == horizon), "{record:02x?}");
+    });
 }
 
 fn sqlite_opens_whole(release: &Release) {
@@ -364,3 +397,12 @@ const WITH_FINGERPRINTS: Release = Release {
     sqlite_id: StoreId(228_408_165_534_871_852),
     postgres_id: StoreId(7_523_533_239_651_634_673),
 };
+const WITH_HORIZONS: Release = Release {
+    commit: "6acead8b",
+    written_at: Duration::from_secs(1_799_178_550),
+    sqlite_id: StoreId(2_052_255_377_917_816_627),
+    postgres_id: StoreId(9_213_716_188_013_726_347),
+};
+const BUSY_WRITTEN_AT: Duration = Duration::from_secs(1_799_184_456);
+/// The stamp, the runtime and the number of that caller's only request.
+const FIRST_CALLERS_HORIZON: [u64; 3] = [1_799_184_454_505_389, 906_639_979_110_793_104, 2];

@@ -44,7 +44,7 @@ pub enum PreviousBuildError {
     /// It does not tell a version of the control protocol.
     #[error(
         "it names no version of the protocol between harness and node, so it is no suite, or its Regatta is older than \
-         that protocol; choose a later build (`scripts/compat` of Regatta checks its earlier releases)"
+         that protocol; choose a later build"
     )]
     NoVersion,
     /// It speaks this version, and the harness another one.

@@ -81,7 +81,7 @@ jobs:
           path: |
             results/runs
             results/self-test
-            target/compat/**/*.log
+            target/compat/programs/**/target/regatta
             target/explored
             target/regatta
             target/reports

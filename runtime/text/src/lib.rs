@@ -23,6 +23,7 @@
 //! |---|---|
 //! | [`Source`], [`TomlFormat`] | the text of a file, however it was saved; its TOML and the version of its format |
 //! | [`units`], [`seeds`], [`paths`] | durations, sizes, bit rates and shares; ranges of seeds; `~` |
+//! | [`numbers`] | numbers in JSON that keep their digits |
 //! | [`copied`] | characters that no one sees, and how a message names them |
 //! | [`diagnostic`] | a mistake and its place |
 //! | [`name_text`], [`indented`], [`printable()`] | users' text in a terminal: as a name, as a message, and as a whole page |
@@ -39,6 +40,7 @@ pub mod exit;
 #[cfg(feature = "command")]
 pub mod files;
 mod format;
+pub mod numbers;
 #[cfg(unix)]
 pub mod ownership;
 pub mod paths;

@@ -131,7 +131,7 @@ def start_database() -> str:
     """Outside of the cluster, as the manifests expect. Returns its URL."""
     password = secrets.token_hex()
     run("docker", "run", "--detach", "--network=host", f"--env=POSTGRES_PASSWORD={password}", image.POSTGRES)
-    return f"postgres://postgres:{password}@{one_node.ADDRESS}/postgres"
+    return f"postgres://postgres:{password}@{one_node.ADDRESS}/postgres?sslmode=disable"
 
 
 def rollout(verb: str) -> None:

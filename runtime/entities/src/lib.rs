@@ -13,7 +13,7 @@
 //!
 //! # Cargo features
 //!
-//! `sqlite`, `postgres` and `simulated` each add a [store]. `postgres-tls` adds TLS and the settings of libpq to the second.
+//! `sqlite`, `postgres` and `simulated` each add a [store].
 //! `axum` adds the module `http`, for an HTTP front. `json` and `uuid` let SQL bind such values.
 //! `transfer` adds exports and imports, and `command` the program `regatta-store` for them.
 //!

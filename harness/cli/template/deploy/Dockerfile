@@ -7,7 +7,7 @@
 ARG BASE=debian:stable-slim
 FROM $BASE
 
-# For `sslrootcert=system`, and for your own requests over HTTPS.
+# For PostgreSQL's certificate, and for your own requests over HTTPS.
 RUN [ -e /etc/ssl/certs/ca-certificates.crt ] || \
     (apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists)
 

@@ -12,7 +12,8 @@ services:
   shop:
     image: shop:1
     environment:
-      DATABASE: postgres://postgres:${PASSWORD:?set it in .env}@database/postgres
+      # The database below has no TLS, and its network stays on this machine. For a database elsewhere, remove `sslmode`.
+      DATABASE: postgres://postgres:${PASSWORD:?set it in .env}@database/postgres?sslmode=disable
       REGATTA_SECRET: ${SECRET:?set it in .env}
     # Each replica gets a free port of this machine.
     ports: ["127.0.0.1::3000"]

@@ -5,8 +5,8 @@
 #   kubectl exec --stdin --tty deployment/shop -- regatta-ctl attach
 # Scale, update and roll back as you would any Deployment.
 #
-# To check PostgreSQL's certificate, end the URL with ?sslmode=verify-full&sslrootcert=system. If it has its own CA, add
-# `--from-file database-ca.crt` to the Secret, and use sslrootcert=/secret/database-ca.crt.
+# PostgreSQL needs a certificate for HOST. If it has its own CA, add `--from-file database-ca.crt` to the Secret, and end the URL
+# with ?sslrootcert=/secret/database-ca.crt. If it has no TLS and you trust the network, end the URL with ?sslmode=disable.
 
 apiVersion: apps/v1
 kind: Deployment

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use regatta::Runtime;
 use regatta::topic::Topic;
-use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{OutboxStore, Postgres, Store};
 use regatta_entities::{Emits, Entities, EntitiesBuilder, Entity, EntityContext, Start};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
+use tokio_postgres::{Client, NoTls};
 
 use crate::postgres::Server;
 use crate::{IN_FLIGHT, Node, ROUNDS, SLICE, host, rate, report, resident_bytes, scatter};

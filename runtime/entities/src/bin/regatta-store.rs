@@ -75,7 +75,7 @@ impl Command {
 
         let is_new = !Path::new(store).exists();
         if is_new && store.contains([':', '=']) {
-            return self.run_on(Postgres::configure(store)?).await;
+            return self.run_on(Postgres::new(store)?).await;
         }
         if is_new && !matches!(self, Self::Import { .. }) {
             return Err(

@@ -51,9 +51,6 @@ pub use simulated::Simulated;
 pub use sql::{Sql, SqlRow, SqlStore};
 #[cfg(feature = "sqlite")]
 pub use sqlite::Sqlite;
-/// The client of [`Postgres`], for its configuration.
-#[cfg(feature = "postgres")]
-pub use tokio_postgres;
 pub use upsert::Upsert;
 #[cfg(feature = "json")]
 pub use values::json::Json;

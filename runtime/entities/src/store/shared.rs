@@ -39,18 +39,18 @@ impl SharedStore {
     }
 
     /// PostgreSQL for a URL or settings, which have a `:` or a `=`, and otherwise the SQLite file with this path. This needs
-    /// the feature `sqlite`, and `postgres-tls` for PostgreSQL.
+    /// the feature `sqlite`, and `postgres` for PostgreSQL.
     ///
     /// # Errors
-    /// Those of `Postgres::configure` and [`Sqlite::open`](super::Sqlite::open), or the feature is missing.
+    /// Those of `Postgres::new` and [`Sqlite::open`](super::Sqlite::open), or the feature is missing.
     #[cfg(feature = "sqlite")]
     pub fn connect(place: &str) -> Result<Self, StoreError> {
         if place.contains([':', '=']) && !std::path::Path::new(place).exists() {
-            #[cfg(feature = "postgres-tls")]
-            return super::Postgres::configure(place).map(Self::new);
-            #[cfg(not(feature = "postgres-tls"))]
+            #[cfg(feature = "postgres")]
+            return super::Postgres::new(place).map(Self::new);
+            #[cfg(not(feature = "postgres"))]
             return Err(StoreError::new(
-                "this build has no PostgreSQL; build it with the feature `postgres-tls` of `regatta-entities`",
+                "this build has no PostgreSQL; build it with the feature `postgres` of `regatta-entities`",
             ));
         }
         super::Sqlite::open(place).map(Self::new)

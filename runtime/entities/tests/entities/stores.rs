@@ -5,8 +5,8 @@ use std::process::Command;
 
 use futures_util::FutureExt;
 use futures_util::future::{join_all, select_all};
-use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{Change, Commit, Epoch, Postgres, SharedStore, Simulated, Sqlite, Store};
+use tokio_postgres::{Client, NoTls};
 
 use super::postgres::Server;
 use super::world::{run, until};

@@ -14,13 +14,13 @@ use super::postgres::Server;
 use super::processes::Load;
 use super::world::{LONG, SHARDS, alone, host, run, until};
 
-/// Makes two roots, and certificates for `localhost` and for the role from the one that is called `right`.
+/// Makes two roots, and certificates for `localhost` with `db.test`, and for the role from the one that is called `right`.
 fn make_certificates(server: &Server) {
     let script = r#"
         new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1"
         for root in right wrong; do $new -subj /CN=$root -keyout $root.key -out $root.crt; done
         $new -subj /CN=db -CA right.crt -CAkey right.key -keyout data/server.key -out data/server.crt \
-            -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE
+            -addext subjectAltName=DNS:localhost,DNS:db.test -addext basicConstraints=CA:FALSE
         $new -subj /CN=test -CA right.crt -CAkey right.key -keyout client.key -out client.crt -addext basicConstraints=CA:FALSE"#;
     let output =
         Command::new("sh").args(["-ec", script]).current_dir(server.folder()).output().expect("it runs");
@@ -63,7 +63,7 @@ fn a_server_that_demands_tls_and_a_password_works_and_a_wrong_root_or_name_is_re
         } else {
             format!("&sslrootcert={}/{root}.crt", server.folder().display())
         };
-        Postgres::configure(&format!(
+        Postgres::new(&format!(
             "postgres://test:token@{host}:{port}/postgres?hostaddr=127.0.0.1&sslmode={mode}{root}"
         ))
     };
@@ -141,29 +141,105 @@ fn the_variables_of_libpq_give_a_client_certificate_and_the_roots_of_the_system(
     }
 }
 
+/// It runs itself again in a network of its own, where this machine also has an address that is not loopback.
 #[test]
-#[ignore = "needs PostgreSQL"]
-fn plain_text_in_place_of_preferred_tls_is_logged_once_and_required_tls_fails() {
+#[ignore = "needs PostgreSQL, openssl, ip, and the right to make a network namespace"]
+fn beyond_loopback_a_server_is_verified_unless_the_user_has_chosen_a_mode() {
+    if std::env::var_os("HAS_OWN_NETWORK").is_none() {
+        let hosts = tempfile::NamedTempFile::new().expect("a file");
+        let names = "127.0.0.1 localhost\n10.99.0.1 db.test localhost.test 127.0.0.1.test db.localhost\n";
+        fs::write(&hosts, names).expect("it is written");
+
+        let script = r#"ip link set lo up && ip address add 10.99.0.1/32 dev lo && mount --bind "$1" /etc/hosts &&
+            exec "$0" --ignored beyond_loopback_a_server_is_verified"#;
+        let mut command = Command::new("unshare");
+        // Not as the root of a user namespace, because the server refuses to run as root.
+        if !rustix::process::geteuid().is_root() {
+            command.args(["--map-current-user", "--keep-caps"]);
+        }
+        command.args(["--net", "--mount", "sh", "-c", script]);
+        command.arg(std::env::current_exe().expect("a path")).arg(hosts.path()).env("HAS_OWN_NETWORK", "1");
+        let output = command.output().expect("it runs");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        return;
+    }
+
     let server = Server::start();
-    server.crash();
-    let port = free_port();
-    server.resume_with(&format!("-c listen_addresses=127.0.0.1 -p {port}"));
-    let store = |mode: &str| {
-        Postgres::configure(&format!("postgres://test@127.0.0.1:{port}/postgres?sslmode={mode}"))
-            .expect("settings")
+    make_certificates(&server);
+    fs::write(server.folder().join("data/pg_hba.conf"), "host all all all password\nlocal all all trust")
+        .expect("it is written");
+    server.sql("ALTER ROLE test PASSWORD 'token'");
+
+    // The variables belong to a whole program, so the command connects. The store is empty, and says so once it is reached.
+    let check = |settings: &str, variables: &[(&str, &str)], expected: &[&str]| {
+        let log = || fs::read_to_string(server.folder().join("log")).expect("the server has a log");
+        let logins = || log().matches("connection authorized").count();
+        let logins_before = logins();
+
+        let mut command = Command::new(env!("CARGO_BIN_EXE_regatta-store"));
+        command.args(["export", settings, "cart", "cart.jsonl"]).current_dir(server.folder()).env_clear();
+        command.envs([("PGUSER", "test"), ("PGPASSWORD", "token"), ("PGDATABASE", "postgres")]);
+        command
+            .env("HOME", server.folder())
+            .env("SSL_CERT_FILE", "wrong.crt")
+            .envs(variables.iter().copied());
+        let said = String::from_utf8(command.output().expect("it runs").stderr).expect("text");
+
+        assert!(expected.iter().all(|part| said.contains(part)), "{settings}, {variables:?}: {said}");
+        assert_eq!(logins() > logins_before, expected == REACHED, "whether {settings} has sent the password");
+    };
+    let restart = |ssl: &str| {
+        server.crash();
+        server.resume_with(&format!(
+            "-c listen_addresses=127.0.0.1,10.99.0.1 -c log_connections=on -c ssl={ssl}"
+        ));
     };
 
-    let log = tempfile::NamedTempFile::new().expect("a file");
-    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().expect("it opens")).finish();
-    let _logs = tracing::subscriber::set_default(subscriber);
-    run(async {
-        let refused = store("require").open("cart", 8).await.expect_err("there is no TLS");
-        assert!(refused.to_string().contains("does not support TLS"), "{refused}");
+    restart("on");
+    let stranger = ["UnknownIssuer", "set `sslrootcert`", "defaults to `verify-full`"];
+    for settings in [
+        "postgres://db.test",
+        "postgres://db.test?sslmode=",
+        "postgres://10.99.0.1",
+        "postgres://localhost.test",
+        "postgres://127.0.0.1.test",
+        "postgres://db.localhost",
+        "postgres://localhost:1,db.test:5432",
+        "host=localhost hostaddr=10.99.0.1",
+        "hostaddr=::ffff:10.99.0.1",
+    ] {
+        check(settings, &[], &stranger);
+    }
+    let trusted = [("SSL_CERT_FILE", "right.crt")];
+    check("postgres://db.test", &[("SSL_CERT_FILE", "/dev/null")], &stranger);
+    check("postgres://db.test?sslrootcert=wrong.crt", &trusted, &stranger);
+    check("postgres://10.99.0.1", &trusted, &["a name that the certificate has"]);
+    check("postgres://10.99.0.1?sslrootcert=right.crt", &[], &["a name that the certificate has"]);
+    check("postgres://db.test?sslmode=verify-full", &trusted, &["no root certificate"]);
 
-        let lenient = store("prefer");
-        lenient.open("cart", 8).await.expect("it opens");
-        assert_eq!(lenient.load("cart", 0, "k").await, Ok(None));
-    });
-    let log = fs::read_to_string(log).expect("it is text");
-    assert_eq!(log.matches("so the store uses plain text").count(), 1, "{log}");
+    check("postgres://db.test", &trusted, REACHED);
+    check("postgres://db.test?sslrootcert=right.crt", &[], REACHED);
+    check("postgres://db.test?sslmode=require", &[], REACHED);
+    check("postgres://db.test", &[("PGSSLMODE", "prefer")], REACHED);
+    check("postgres://db.test,localhost", &[], REACHED);
+    check("host=db.test hostaddr=127.0.0.1", &[], REACHED);
+
+    restart("off");
+    check(
+        "postgres://db.test",
+        &[],
+        &["does not support TLS", "`sslmode=disable`", "defaults to `verify-full`"],
+    );
+    check("postgres://localhost?sslmode=require", &[], &["does not support TLS"]);
+    for settings in [
+        "postgres://db.test?sslmode=disable",
+        "postgres://db.test?sslmode=prefer",
+        "postgres://localhost",
+        &server.url(),
+    ] {
+        check(settings, &[], REACHED);
+    }
 }
+
+/// What an export of the empty store says.
+const REACHED: &[&str] = &["the store has no `cart`"];

@@ -1,6 +1,5 @@
 //! What the lines of a store share: how a connection is made, and to which host.
 
-use std::any::TypeId;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,12 +11,10 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_postgres::config::{Host, SslMode};
-use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Client, Config, Error, NoTls, Socket};
+use tokio_postgres::{Client, Config};
 
 use super::facts::Facts;
-use super::hosts::{self, Hosts, Place};
+use super::hosts::{Hosts, Place};
 use super::identity::Identity;
 use super::line::PATIENCE;
 use super::pooler::Pooler;
@@ -25,12 +22,12 @@ use super::refusal;
 use super::session::{Driver, Session, Trouble};
 use super::shortage::Shortage;
 use super::sql::{APPLICATION, Settings};
+use super::tls::Tls;
 use crate::store::contract::{Scope, StoreError};
 
 pub(super) struct Database {
     hosts: Hosts,
-    dial: Dial,
-    has_tls: bool,
+    tls: Tls,
     identity: Identity,
     pub(super) shortage: Shortage,
     pub(super) password: Mutex<Option<Password>>,
@@ -38,11 +35,7 @@ pub(super) struct Database {
     pub(super) silences: watch::Sender<u64>,
     /// Whether a pooler has shown itself.
     is_pooled: AtomicBool,
-    has_warned_of_plain_text: AtomicBool,
 }
-
-/// Connects to a host, with TLS of any type.
-type Dial = Box<dyn Fn(Config) -> BoxFuture<'static, Result<(Client, Driver), Error>> + Send + Sync>;
 
 pub(super) type Password = Arc<dyn Fn() -> BoxFuture<'static, Result<String, StoreError>> + Send + Sync>;
 
@@ -54,28 +47,15 @@ struct Failure {
 }
 
 impl Database {
-    pub(super) fn new<T>(config: Config, tls: T) -> Self
-    where
-        T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send + TlsConnect<Socket, Future: Send>>,
-        T: Clone + Send + Sync + 'static,
-    {
-        let dial: Dial = Box::new(move |config| {
-            let tls = tls.clone();
-            Box::pin(async move {
-                let (client, connection) = config.connect(tls).await?;
-                Ok((client, Driver(tokio::spawn(connection))))
-            })
-        });
+    pub(super) fn new(config: Config, tls: Tls) -> Self {
         Self {
             hosts: Hosts::new(config),
-            dial,
-            has_tls: TypeId::of::<T>() != TypeId::of::<NoTls>(),
+            tls,
             identity: Identity::default(),
             shortage: Shortage::default(),
             password: Mutex::default(),
             silences: watch::Sender::new(0),
             is_pooled: false.into(),
-            has_warned_of_plain_text: false.into(),
         }
     }
 
@@ -177,29 +157,13 @@ impl Database {
         unless_silent(patience, self.dial(config)).await
     }
 
-    /// With `sslmode=prefer`, the client would go on without TLS and not tell.
     async fn dial(&self, mut config: Config) -> Result<(Client, Driver), Trouble> {
-        // As in libpq.
-        if matches!(config.get_hosts(), [Host::Unix(_)]) && config.get_hostaddrs().is_empty() {
-            config.ssl_mode(SslMode::Disable);
+        let connector = self.tls.secure(&mut config);
+        match Box::pin(config.connect(connector)).await {
+            Ok((client, connection)) => Ok((client, Driver(tokio::spawn(connection)))),
+            Err(error) if self.tls.verifies_by_default(&config) => Err(refusal::of_default_mode(error)),
+            Err(error) => Err(error.into()),
         }
-
-        if self.has_tls && config.get_ssl_mode() == SslMode::Prefer {
-            match (self.dial)(config.ssl_mode(SslMode::Require).clone()).await {
-                Err(error) if StoreError::of(&error).to_string().ends_with("server does not support TLS") => {
-                }
-                dialled => return Ok(dialled?),
-            }
-            if !self.has_warned_of_plain_text.swap(true, Relaxed) {
-                let host = hosts::name(&config);
-                tracing::warn!(
-                    host,
-                    "PostgreSQL offers no TLS, so the store uses plain text; set `sslmode` to forbid that or to allow it"
-                );
-            }
-            config.ssl_mode(SslMode::Disable);
-        }
-        Ok((self.dial)(config).await?)
     }
 
     fn failure(&self, place: Place, trouble: Trouble) -> Failure {

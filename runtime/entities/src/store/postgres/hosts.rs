@@ -127,7 +127,7 @@ async fn resolve(name: &str) -> Result<Vec<IpAddr>, StoreError> {
 }
 
 /// The host of one of these configurations, for an error.
-pub(super) fn name(config: &Config) -> String {
+fn name(config: &Config) -> String {
     let host = match (config.get_hosts().first(), config.get_hostaddrs().first()) {
         (Some(Host::Tcp(name)), _) => name.clone(),
         (Some(Host::Unix(folder)), _) => folder.display().to_string(),

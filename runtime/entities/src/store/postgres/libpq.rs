@@ -6,41 +6,21 @@ use std::path::Path;
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 
-use super::{Postgres, keywords, tls};
+use super::keywords;
+use super::tls::Tls;
 use crate::store::contract::StoreError;
 
 pub(super) type Pairs = BTreeMap<String, String>;
 
-impl Postgres {
-    /// A store at a URL, or at settings such as `host=db sslmode=verify-full`. What they leave out is taken from the `PG*`
-    /// variables. Needs the feature `postgres-tls`.
-    ///
-    /// `sslmode`, `sslrootcert`, `sslcert` and `sslkey` mean what they do in libpq, and their files are read now. But `allow` is
-    /// taken as `prefer`, which uses plain text only if the server offers no TLS. `docs/STORES.md` lists the other settings, and
-    /// the few that are refused.
-    ///
-    /// The server needs TLS 1.2 or 1.3. Its key must be RSA with at least 2,048 bits, P-256, P-384 or Ed25519, so a
-    /// P-521 key is refused. When the store verifies the server, it refuses an X.509 version 1 certificate that an
-    /// intermediate CA has signed. It also refuses a CA certificate as the server's certificate, unless that
-    /// certificate is itself the trusted root.
-    ///
-    /// ```
-    /// let store = regatta_entities::store::Postgres::configure("postgres://shop@db/shop?sslmode=require")?;
-    /// # Ok::<(), regatta_entities::store::StoreError>(())
-    /// ```
-    ///
-    /// # Errors
-    /// A setting is malformed or not supported, or one of those files cannot be used. The text has no password.
-    pub fn configure(url: &str) -> Result<Self, StoreError> {
-        let mut pairs = settings(url, |name| std::env::var(name).ok()).map_err(StoreError::new)?;
-        let tls = tls::connector(&mut pairs).map_err(StoreError::new)?;
+/// The settings of the client, and those of TLS.
+pub(super) fn read(url: &str) -> Result<(Config, Tls), StoreError> {
+    let mut pairs = settings(url, |name| std::env::var(name).ok()).map_err(StoreError::new)?;
+    let tls = Tls::new(&mut pairs).map_err(StoreError::new)?;
 
-        let quoted = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
-        let text: Vec<String> =
-            pairs.iter().map(|(key, value)| format!("{key}='{}'", quoted(value))).collect();
-        let config: Config = text.join(" ").parse().map_err(|error| StoreError::of(&error))?;
-        Ok(Self::with_tls(config, tls))
-    }
+    let quoted = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
+    let text: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}='{}'", quoted(value))).collect();
+    let config = text.join(" ").parse().map_err(|error| StoreError::of(&error))?;
+    Ok((config, tls))
 }
 
 fn settings(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Pairs, String> {

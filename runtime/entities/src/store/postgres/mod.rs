@@ -23,7 +23,7 @@
 //! | `pool`, `upserts` | the connections for that SQL; merges its upserts |
 //! | `replay` | repeats the SQL of a simulated store |
 //! | `refusal` | the remedies for refusals, and which of them no wait cures |
-//! | `libpq`, `keywords` | settings as libpq reads them; those that the client lacks (feature `postgres-tls`, as the two below) |
+//! | `libpq`, `keywords` | settings as libpq reads them; those that the client lacks |
 //! | `tls`, `verifier` | the settings of TLS; which certificates of a server are accepted |
 
 mod commit_lines;
@@ -37,9 +37,7 @@ mod hosts;
 mod identity;
 mod joint;
 mod joint_sql;
-#[cfg(feature = "postgres-tls")]
 mod keywords;
-#[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
 mod loads;
@@ -58,11 +56,9 @@ mod shortage;
 mod spare;
 mod sql;
 mod statements;
-#[cfg(feature = "postgres-tls")]
 mod tls;
 mod upserts;
 mod values;
-#[cfg(feature = "postgres-tls")]
 mod verifier;
 
 use std::fmt;
@@ -70,10 +66,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use tokio_postgres::Row;
 use tokio_postgres::config::TargetSessionAttrs;
-use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::{FromSql, ToSql};
-use tokio_postgres::{Config, NoTls, Row, Socket};
 
 use self::commit_lines::CommitLines;
 use self::connection::Need;
@@ -155,20 +150,24 @@ struct Shared {
 }
 
 impl Postgres {
-    /// A store at a URL, or at settings such as `host=db user=shop`, without TLS.
+    /// A store at a URL, or at settings such as `host=db user=shop`. What they leave out is taken from the `PG*` variables.
+    /// `docs/STORES.md` lists the settings, and the few that are refused.
+    ///
+    /// Without an `sslmode`, a server beyond loopback and Unix sockets must have a certificate for its name, as with
+    /// `verify-full`. The roots are those of `sslrootcert` or `~/.postgresql/root.crt`, and otherwise those of the system.
+    ///
+    /// A given `sslmode`, `sslrootcert`, `sslcert` or `sslkey` means what it does in libpq, and the files are read now. But
+    /// `allow` is taken as `prefer`, which uses plain text only if the server offers no TLS.
+    ///
+    /// The server needs TLS 1.2 or 1.3. Its key must be RSA with at least 2,048 bits, P-256, P-384 or Ed25519, so a
+    /// P-521 key is refused. When the store verifies the server, it refuses an X.509 version 1 certificate that an
+    /// intermediate CA has signed. It also refuses a CA certificate as the server's certificate, unless that
+    /// certificate is itself the trusted root.
     ///
     /// # Errors
-    /// The text is neither.
+    /// A setting is malformed or not supported, or one of those files cannot be used. The text has no password.
     pub fn new(url: &str) -> Result<Self, StoreError> {
-        Ok(Self::with_tls(url.parse().map_err(|error| StoreError::of(&error))?, NoTls))
-    }
-
-    /// A store that uses TLS of your own. With `sslmode=prefer`, the default, it logs a warning and uses plain text if the server has no TLS.
-    pub fn with_tls<T>(mut config: Config, tls: T) -> Self
-    where
-        T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send + TlsConnect<Socket, Future: Send>>,
-        T: Clone + Send + Sync + 'static,
-    {
+        let (mut config, tls) = libpq::read(url)?;
         // The first query of a session checks that the server takes writes, which saves a round trip.
         config.target_session_attrs(TargetSessionAttrs::Any);
         let database = Arc::new(Database::new(config, tls));
@@ -191,7 +190,13 @@ impl Postgres {
             sharing: Sharing::default(),
             database,
         };
-        Self { claims, commits, reads, roster, shared: Arc::new(shared) }
+        Ok(Self { claims, commits, reads, roster, shared: Arc::new(shared) })
+    }
+
+    /// Another name for [`new`](Self::new).
+    #[doc(hidden)]
+    pub fn configure(url: &str) -> Result<Self, StoreError> {
+        Self::new(url)
     }
 
     /// Asks for the password before each connection, for tokens that expire. This applies to all clones.

@@ -1,13 +1,19 @@
 //! The remedies for the refusals of a server, and which of them no wait cures. A node that gets such an error at its start ends with
 //! the remedy, instead of trying for ever.
 
+use std::error::Error as _;
 use std::time::Duration;
 
+use rustls::CertificateError::{
+    Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet, NotValidYetContext,
+    UnknownIssuer,
+};
+use rustls::{AlertDescription, Error as Tls};
 use tokio_postgres::Error;
 
 use super::session::Trouble;
 use super::sql::ROW_UNCHANGED;
-use crate::store::contract::StoreError;
+use crate::store::contract::{Scope, StoreError};
 
 pub(super) fn explain(error: &Error) -> StoreError {
     let plain = StoreError::of(error);
@@ -19,6 +25,17 @@ pub(super) fn explain(error: &Error) -> StoreError {
         Some(remedy) => StoreError::new(format!("{plain}; {remedy}")).lasting(),
         None => plain,
     }
+}
+
+/// The failure of a dial that has verified the server by default. The user may not expect that, because psql does not verify.
+pub(super) fn of_default_mode(error: Error) -> Trouble {
+    let is_unverified = matches!(tls_error(&error), Some(Tls::InvalidCertificate(_)))
+        || error.source().is_some_and(|cause| cause.to_string() == NO_TLS);
+    let explained = explain(&error);
+    if !is_unverified || explained.scope != Scope::Lasting {
+        return error.into();
+    }
+    Trouble::Other(StoreError::new(format!("{explained} ({DEFAULT_MODE})")).lasting())
 }
 
 /// Tells apart the failure of a commit that only some of its rows may have caused.
@@ -55,6 +72,9 @@ pub(super) fn of_full_pool(waited: Duration) -> Trouble {
     )))
 }
 
+const NO_TLS: &str = "server does not support TLS";
+const DEFAULT_MODE: &str =
+    "beyond loopback, `sslmode` defaults to `verify-full`, and `sslrootcert` to the roots of the system";
 const NEEDED: &str = "each node needs 4 connections, and uses about 7 when it is busy";
 
 /// By SQLSTATE.
@@ -71,7 +91,7 @@ fn of_server(state: &str) -> Option<&'static str> {
 /// tokio-postgres tells the kind of an error only in its text.
 fn of_client(text: &str) -> Option<&'static str> {
     let remedies = [
-        ("server does not support TLS", "turn `ssl` on in PostgreSQL, or lower `sslmode`"),
+        (NO_TLS, "turn `ssl` on in PostgreSQL, or set `sslmode=disable` if you trust the network"),
         ("password missing", "add it to the URL, or set PGPASSWORD"),
         ("channel binding", "use TLS and the method scram-sha-256, or lower `channel_binding`"),
         ("unsupported authentication method", "use scram-sha-256 or a client certificate in pg_hba.conf"),
@@ -80,23 +100,8 @@ fn of_client(text: &str) -> Option<&'static str> {
     remedies.into_iter().find(|(cause, _)| text.contains(cause)).map(|(_, remedy)| remedy)
 }
 
-#[cfg(not(feature = "postgres-tls"))]
-const fn of_tls(_: &Error) -> Option<&'static str> {
-    None
-}
-
-#[cfg(feature = "postgres-tls")]
 fn of_tls(error: &Error) -> Option<&'static str> {
-    use std::error::Error as _;
-
-    use rustls::CertificateError::{
-        Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet, NotValidYetContext,
-        UnknownIssuer,
-    };
-    use rustls::{AlertDescription, Error as Tls};
-
-    let io: &std::io::Error = error.source()?.downcast_ref()?;
-    Some(match io.get_ref()?.downcast_ref()? {
+    Some(match tls_error(error)? {
         Tls::InvalidCertificate(NotValidYet | NotValidYetContext { .. })
         | Tls::AlertReceived(AlertDescription::InternalError | AlertDescription::CloseNotify) => return None,
         Tls::InvalidCertificate(Expired | ExpiredContext { .. }) => {
@@ -120,4 +125,9 @@ fn of_tls(error: &Error) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+fn tls_error(error: &Error) -> Option<&Tls> {
+    let io: &std::io::Error = error.source()?.downcast_ref()?;
+    io.get_ref()?.downcast_ref()
 }

@@ -1,21 +1,92 @@
-//! The TLS of [`Postgres::configure`](super::Postgres::configure), from the settings of libpq.
+//! The TLS of a connection, from the settings of libpq.
+//!
+//! The default differs from that of libpq, which gives the password to any server that asks. Without an `sslmode`, each dial
+//! that leaves this machine verifies the server. The dialled address decides that, because a name can resolve to any address.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, SupportedProtocolVersion};
+use tokio_postgres::Config;
+use tokio_postgres::config::{Host, SslMode, SslNegotiation};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::libpq::Pairs;
 use super::verifier::Verifier;
 
-/// Takes the settings of TLS, and leaves an `sslmode` that the client knows.
-pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> {
+pub(super) struct Tls {
+    /// What libpq makes of the settings.
+    of_libpq: ClientConfig,
+    /// Whether the settings or the variables have an `sslmode`.
+    has_mode: bool,
+    /// Empty unless the user has given roots.
+    roots: Vec<CertificateDer<'static>>,
+    /// The default beyond this machine. It is made at its first use, because reading the system's roots is slow.
+    verifying: OnceLock<ClientConfig>,
+}
+
+impl Tls {
+    /// Takes the settings of TLS, and leaves an `sslmode` that the client knows.
+    pub(super) fn new(pairs: &mut Pairs) -> Result<Self, String> {
+        let has_mode = pairs.contains_key("sslmode");
+        let (of_libpq, roots) = as_in_libpq(pairs)?;
+        Ok(Self { of_libpq, has_mode, roots, verifying: OnceLock::new() })
+    }
+
+    /// Sets the mode in the `config` of one server, and returns the connector for that server.
+    pub(super) fn secure(&self, config: &mut Config) -> MakeRustlsConnect {
+        if self.verifies_by_default(config) {
+            config.ssl_mode(SslMode::Require);
+            return MakeRustlsConnect::new(self.verifying.get_or_init(|| self.with_verification()).clone());
+        }
+
+        if is_socket(config) {
+            // As in libpq.
+            config.ssl_mode(SslMode::Disable);
+        } else if config.get_ssl_mode() == SslMode::Prefer
+            && config.get_ssl_negotiation() == SslNegotiation::Direct
+        {
+            // A direct handshake has no way back to plain text.
+            config.ssl_mode(SslMode::Require);
+        }
+        MakeRustlsConnect::new(self.of_libpq.clone())
+    }
+
+    /// Whether this server is verified because the user has given no `sslmode`.
+    pub(super) fn verifies_by_default(&self, config: &Config) -> bool {
+        let is_loopback = matches!(config.get_hostaddrs(), [address] if address.to_canonical().is_loopback());
+        !self.has_mode && !is_loopback && !is_socket(config)
+    }
+
+    fn with_verification(&self) -> ClientConfig {
+        let roots = if self.roots.is_empty() {
+            rustls_native_certs::load_native_certs().certs
+        } else {
+            self.roots.clone()
+        };
+        let algorithms = self.of_libpq.crypto_provider().signature_verification_algorithms;
+
+        let mut config = self.of_libpq.clone();
+        config.dangerous().set_certificate_verifier(Arc::new(Verifier::new(roots, true, algorithms)));
+        // A resumed session is not verified again, so none may come from a connection that was not verified.
+        config.resumption = Resumption::default();
+        config
+    }
+}
+
+/// With a `hostaddr`, the client uses TCP whatever the host is.
+fn is_socket(config: &Config) -> bool {
+    matches!(config.get_hosts(), [Host::Unix(_)]) && config.get_hostaddrs().is_empty()
+}
+
+/// The configuration, and the roots that it trusts.
+fn as_in_libpq(pairs: &mut Pairs) -> Result<(ClientConfig, Vec<CertificateDer<'static>>), String> {
     let is_system = pairs.get("sslrootcert").is_some_and(|root| root == "system");
     let mode = pairs
         .remove("sslmode")
@@ -49,14 +120,15 @@ pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> 
 
     #[expect(deprecated, reason = "ring has no post-quantum key exchange, but every build has ring")]
     let provider = Arc::new(ring::default_provider());
-    let verifier = Verifier::new(roots, mode == "verify-full", provider.signature_verification_algorithms);
+    let verifier =
+        Verifier::new(roots.clone(), mode == "verify-full", provider.signature_verification_algorithms);
     if !verifier.has_roots() && is_system {
         return Err("this system has no root certificates; install its package `ca-certificates`, or set `sslrootcert` to a file".to_owned());
     }
     if !verifier.has_roots() && (root.is_some() || mode.starts_with("verify")) {
-        return Err(format!(
-            "`sslmode={mode}` has no root certificate; set `sslrootcert` to a file with one, or to `system`"
-        ));
+        return Err(
+            "there is no root certificate to verify the server with; set `sslrootcert` to a file with one, or to `system`".to_owned(),
+        );
     }
 
     let builder =
@@ -80,7 +152,7 @@ pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> 
     };
     config.alpn_protocols = vec![b"postgresql".to_vec()];
     config.enable_sni = pairs.remove("sslsni").is_none_or(|wanted| wanted.starts_with('1'));
-    Ok(MakeRustlsConnect::new(config))
+    Ok((config, roots))
 }
 
 /// The versions of TLS between the two settings for that. rustls has none below 1.2.

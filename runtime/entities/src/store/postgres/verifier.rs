@@ -171,7 +171,8 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.has_roots() {
+        // A system may have no roots. It then trusts no server.
+        if self.checks_name || self.has_roots() {
             self.check_issuer(certificate, intermediates, now)?;
             if self.checks_name {
                 self.check_name(certificate, intermediates, name)?;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{Commit, OutboxStore, Postgres, Store, StoreError, Table, Write};
 use tokio::time::{Instant, sleep};
+use tokio_postgres::{Client, NoTls};
 
 use crate::entities::postgres::Server;
 

@@ -3,7 +3,11 @@
 use std::fs;
 use std::process::{Child, Command, Stdio};
 
-use regatta_entities::store::{Postgres, Store};
+use regatta::cluster::{RosterRow, RosterWrite};
+use regatta_entities::store::{
+    JointCommit, JointStore as _, OutboxStore as _, Part, Postgres, RosterStore as _, Sql, SqlStore as _,
+    Store, Verdict, use_roster,
+};
 use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
 use super::postgres::{Server, find};
@@ -187,24 +191,89 @@ fn after_a_restore_under_the_same_epoch_a_node_drops_what_it_holds_and_says_so()
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn a_server_that_does_not_sync_commits_is_a_concern_until_it_does() {
+fn a_crash_of_a_server_with_synchronous_commit_off_loses_no_confirmed_write() {
     let server = Server::start();
+    server.crash();
+    // The server would otherwise write the commits within 0.2 s by itself.
+    server.resume_with("-c synchronous_commit=off -c wal_writer_delay=10s");
     run(async {
-        let node = alone();
-        host(on(connect(&server.url())), &node).await;
-        for (setting, is_concern) in [("off", true), ("on", false)] {
-            server.sql(&format!("ALTER SYSTEM SET synchronous_commit = {setting}"));
-            server.sql("SELECT pg_reload_conf()");
-            let is_raised = async || {
-                health(&node)
-                    .await
-                    .concerns
-                    .iter()
-                    .any(|concern| concern.text.contains("`synchronous_commit` is off"))
-            };
-            until(async || is_raised().await == is_concern).await;
+        let store = connect(&server.url());
+        store.open("cart", 1).await.expect("it opens");
+        let epoch = store.claim("cart", 0).await.expect("a claim");
+        for key in 0..50 {
+            let change = put(&key.to_string(), b"paid", None);
+            assert_eq!(store.commit("cart", vec![commit(0, epoch, [change])]).await, Ok(vec![0]));
         }
     });
+
+    server.crash();
+    server.resume();
+    assert_eq!(server.sql("SELECT count(*) FROM regatta_entities"), "50");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+fn each_write_commits_synchronously_and_a_stronger_setting_stays_also_behind_pgbouncer() {
+    let server = Server::start();
+    let (_pooler, pooled) = Pooler::start(&server, "pool_mode = transaction\ndefault_pool_size = 1");
+    run(async {
+        until(async || server.folder().join(".s.PGSQL.6432").exists()).await;
+        let stores = [connect(&server.url()), connect(&pooled)];
+        for store in &stores {
+            use_roster(store).await.expect("the tables are created");
+        }
+        server.sql(NOTE_COMMITS);
+
+        // The sessions stay open, so each must follow a change of the setting.
+        let mut round = 0;
+        for (setting, expected) in [("on", "on"), ("off", "on"), ("remote_apply", "remote_apply")] {
+            server.sql(&format!("ALTER SYSTEM SET synchronous_commit = {setting}"));
+            server.sql("SELECT pg_reload_conf()");
+            let of_another_client = || server.run("psql", ["-XAtc", "SHOW synchronous_commit", &pooled]);
+            until(async || server.sql("SHOW synchronous_commit") == setting).await;
+
+            for store in &stores {
+                round += 1;
+                server.sql("TRUNCATE commits");
+                write_each_table(store, round).await;
+
+                let noted = "SELECT count(DISTINCT target), string_agg(DISTINCT setting, ',') FROM commits";
+                assert_eq!(server.sql(noted), format!("6|{expected}"), "round {round}");
+                assert_eq!(of_another_client().trim(), setting);
+            }
+        }
+    });
+}
+
+/// Notes the setting with which each change of a row commits. A deferred trigger runs as a part of the commit.
+const NOTE_COMMITS: &str = "
+    CREATE TABLE commits (target text, setting text);
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+    AS $$ BEGIN INSERT INTO commits VALUES (TG_TABLE_NAME, current_setting('synchronous_commit')); RETURN NULL; END $$;
+    DO $$ DECLARE name text; BEGIN
+        FOR name IN SELECT tablename FROM pg_tables WHERE tablename LIKE 'regatta%' LOOP
+            EXECUTE 'CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE OR DELETE ON ' || name
+                || ' INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()';
+        END LOOP;
+    END $$";
+
+/// Writes a kind, its outbox, a claim, an entity, a member and a projection.
+async fn write_each_table(store: &Postgres, round: u64) {
+    let kind: &str = format!("cart{round}").leak();
+    store.open(kind, 1).await.expect("it opens");
+    store.enable(kind).await.expect("it is enabled");
+    let epoch = store.claim(kind, 0).await.expect("a claim");
+
+    let commits = || vec![commit(0, epoch, [put("ann", b"paid", None)])];
+    assert_eq!(store.commit(kind, commits()).await, Ok(vec![0]));
+    let mut joint = JointCommit::default();
+    joint.parts.push(Part::new(kind, commits(), Vec::new()));
+    assert_eq!(store.commit_jointly(joint).await, Ok(Verdict::Applied));
+
+    let member = RosterRow { id: round, stamp: 1, value: Vec::new() };
+    assert_eq!(store.write_roster(RosterWrite::Insert(member)).await, Ok(true));
+    let checkpoint = Sql::new("INSERT INTO regatta_projections VALUES ($1, '')").bind(kind);
+    assert_eq!(store.transact(checkpoint, Vec::new()).await, Ok(true));
 }
 
 #[test]

@@ -278,6 +278,9 @@ fn a_full_pool_in_session_mode_fails_only_what_needs_another_connection_and_name
 fn more_claims_than_a_slow_server_ends_in_time_all_succeed_and_none_is_sent_twice() {
     const CLAIMS: u32 = 1_200;
     let server = Server::start();
+    // The trigger alone sets the time of a claim, and not the disk.
+    server.crash();
+    server.resume_with("-c fsync=off");
     run(async {
         with_carts(&server).await;
         server.sql(
@@ -285,7 +288,7 @@ fn more_claims_than_a_slow_server_ends_in_time_all_succeed_and_none_is_sent_twic
              CREATE TRIGGER dawdle BEFORE INSERT ON regatta_shards FOR EACH ROW EXECUTE FUNCTION dawdle()",
         );
         let relay = Relay::start(&server, false);
-        let store = store(&[relay.folder.path()], "options='-c synchronous_commit=off'");
+        let store = store(&[relay.folder.path()], "");
 
         let claim = async |shard| {
             let store = store.clone();

@@ -13,7 +13,7 @@ use tokio_postgres::Client;
 
 use super::facts::{Facts, Found};
 use super::session::Trouble;
-use super::sql::{self, Settings};
+use super::sql::{SYNC_COMMIT, Settings, TABLES};
 use crate::store::{StoreError, StoreId};
 
 #[derive(Default)]
@@ -95,7 +95,8 @@ pub(super) fn explain(trouble: Trouble) -> Trouble {
 
 async fn create(client: &Client, settings: Settings) -> Result<Found, Trouble> {
     refuse_during_restore(client).await?;
-    client.batch_execute(&format!("{}; {}; COMMIT", settings.as_transaction(), sql::TABLES)).await?;
+    let begin = settings.as_transaction();
+    client.batch_execute(&format!("{begin}; {TABLES}; SELECT {SYNC_COMMIT}; COMMIT")).await?;
 
     // Nothing is created if one of the other tables exists.
     Facts::read(client)

@@ -87,7 +87,6 @@ impl Postgres {
 
     fn verdict(&self, parts: &[Part], rows: &[Row]) -> Result<Verdict, StoreError> {
         let history = &self.shared.history;
-        self.note_syncing(only(rows, 3)?);
         if !only::<bool>(rows, 0)? {
             history.lost();
             return Ok(Verdict::Refused);
@@ -101,10 +100,10 @@ impl Postgres {
         }
 
         // A check raises no mark, and lacks its column.
-        if rows[0].len() > 4
+        if rows[0].len() > 3
             && let Some((kind, first)) = fences(parts).next()
         {
-            let mark = Mark { kind, row: -1 - first.shard.cast_signed(), count: only(rows, 4)? };
+            let mark = Mark { kind, row: -1 - first.shard.cast_signed(), count: only(rows, 3)? };
             parts.iter().for_each(|part| history.committed(part.kind, mark));
         }
         Ok(Verdict::Applied)

@@ -131,7 +131,7 @@ impl JointQuery {
     /// columns of its clauses.
     ///
     /// It returns whether the server has the marks, whether all epochs are current, the places of the unmet conditions from 0,
-    /// whether the server syncs commits, and the count of the new mark.
+    /// and the count of the new mark.
     pub(super) fn text(self) -> String {
         // The lock keeps a claim from passing between the check and the end of the transaction.
         let lock = if self.is_check() { "OFFSET 0" } else { "FOR SHARE" };
@@ -222,4 +222,4 @@ pub(super) const CLAUSES: [Clause; 16] = [
     clause(Action::Upsert, Table::Requests),
     clause(Action::Delete, Table::Requests),
 ];
-const RESULT: &str = "is_whole, is_owned, unmet, current_setting('synchronous_commit') <> 'off'";
+const RESULT: &str = "is_whole, is_owned, unmet";

@@ -107,6 +107,8 @@ use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 /// If one connection does not answer for 5 s, the store replaces all of them. While a server waits for its synchronous
 /// replica, the replaced sessions stay open there, so they can pile up.
 ///
+/// If `synchronous_commit` is off, the store turns it on for its own transactions. It leaves any other value as it is.
+///
 /// If the server loses commits, a running node reloads its entities and reports the loss for 15 minutes. The node may
 /// not notice the loss if the lost commits include a move of one of its shards.
 ///
@@ -140,8 +142,6 @@ struct Shared {
     horizon: Horizon,
     loads: Loads,
     locked: Locked,
-    /// Whether the server has said that it does not sync commits.
-    is_lax: AtomicBool,
     has_seen_mark: AtomicBool,
     checkpoints: Checkpoints,
     pool: Pool,
@@ -182,7 +182,6 @@ impl Postgres {
             horizon: Horizon::default(),
             loads: Loads::new(),
             locked: Locked::default(),
-            is_lax: false.into(),
             has_seen_mark: false.into(),
             checkpoints: Checkpoints::default(),
             pool: Pool::new(&database),
@@ -249,9 +248,8 @@ impl Postgres {
             history.lost();
             accepted.clear();
         }
-        self.note_syncing(only(&rows, 2)?);
         if !is_check && !accepted.is_empty() {
-            history.committed(kind, Mark { kind, row: only(&rows, 3)?, count: only(&rows, 4)? });
+            history.committed(kind, Mark { kind, row: only(&rows, 2)?, count: only(&rows, 3)? });
         }
 
         // The refusal may be that of a server which is no longer the primary.
@@ -259,14 +257,6 @@ impl Postgres {
             self.commits.reset();
         }
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
-    }
-
-    /// Takes what the server has said with a commit.
-    fn note_syncing(&self, syncs_commits: bool) {
-        let was_lax = self.shared.is_lax.swap(!syncs_commits, Relaxed);
-        if !was_lax && !syncs_commits {
-            tracing::warn!("{LAX}");
-        }
     }
 
     /// Runs a statement again if a lock has stopped it. The last bytes of another node's statement may not have arrived, and then the
@@ -403,8 +393,7 @@ impl Store for Postgres {
     }
 
     fn concerns(&self) -> Vec<String> {
-        let lax = self.shared.is_lax.load(Relaxed).then(|| LAX.to_owned());
-        self.shared.history.concern().into_iter().chain(lax).chain(self.shared.horizon.concern()).collect()
+        self.shared.history.concern().into_iter().chain(self.shared.horizon.concern()).collect()
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {
@@ -467,8 +456,6 @@ fn value<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T, StoreErro
     row.try_get(column).map_err(|error| StoreError::of(&error))
 }
 
-const LAX: &str =
-    "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
 /// After this wait, the session that holds the lock is ended if it has stalled.
 const CLAIMS: Settings = Settings { lock_timeout: "1s" };
 /// A locked row must not hold up the other keys of its batch for long.

@@ -12,7 +12,7 @@ use super::connection::{Connection, Need};
 use super::database::Database;
 use super::identity;
 use super::session::{Session, Trouble};
-use super::sql::Settings;
+use super::sql::{SYNC_COMMIT, Settings};
 use crate::store::StoreError;
 
 /// Connections that are made when they are needed.
@@ -61,7 +61,7 @@ impl<'a> Turn<'a> {
     async fn end(mut self, end: End) -> Result<(), Trouble> {
         let statements = match end {
             // A restore may have begun in the meantime.
-            End::Commit => &format!("SELECT {}; COMMIT", self.session.guard),
+            End::Commit => &format!("SELECT {SYNC_COMMIT}, {}; COMMIT", self.session.guard),
             End::RollBack => "ROLLBACK",
             End::Close => return Ok(()),
         };

@@ -66,8 +66,11 @@ impl Query {
     }
 
     /// The statement, which fails without an effect if its `guard` does. The server computes an offset even if there is no row.
+    ///
+    /// Each statement also has [`SYNC_COMMIT`], so that no statement that writes can lack it.
     pub(super) fn text(self, guard: Guard) -> String {
         let text = self.unguarded();
+        let guard = format!("{SYNC_COMMIT} + {guard}");
         match self {
             Self::Outbox(OutboxQuery::Migrate) | Self::Roster(RosterQuery::Mark | RosterQuery::Unmark) => {
                 format!("DO $$ BEGIN {text}; PERFORM {guard}; END $$")
@@ -108,14 +111,12 @@ impl Query {
                         (SELECT epoch FROM regatta_shards WHERE kind = of_kind AND shard = home)
                  FROM unnest($1, $2, $3) WITH ORDINALITY AS load (of_kind, home, wanted, place) ORDER BY place"
             }
-            // This and a commit return the shards that have their epoch, whether the server has the mark (`$4` to `$6`),
-            // and whether it syncs commits.
+            // This and a commit return the shards that have their epoch, and whether the server has the mark (`$4` to `$6`).
             Self::Check => {
                 "SELECT ARRAY(
                      SELECT shard FROM regatta_shards JOIN unnest($2, $3) AS claimed (shard, epoch)
                      USING (shard, epoch) WHERE kind = $1
-                 ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $6 AND shard = $4), 0),
-                 current_setting('synchronous_commit') <> 'off'"
+                 ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $6 AND shard = $4), 0)"
             }
             Self::Commit => return commit(&Writes::default()).into(),
             Self::Joint(query) => return query.text().into(),
@@ -185,7 +186,7 @@ pub(super) fn commit(Writes { parts, names, plus_rows }: &Writes) -> String {
              DELETE FROM regatta_entities USING changes WHERE new_value IS NULL AND {BY_KEY} RETURNING true
          ){parts}
          SELECT ARRAY(SELECT shard FROM owned), (SELECT is_whole FROM history),
-             current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark), {all_changed}"
+             (SELECT shard FROM mark), (SELECT epoch FROM mark), {all_changed}"
     )
 }
 
@@ -233,6 +234,13 @@ impl Settings {
     }
 }
 
+/// An expression that is 0, and makes the commit of its transaction wait for the disk. Only `off` does not, so other values stay.
+///
+/// It is a part of the statement, because a session's setting would not survive a pooler, and would hide a stronger value that the
+/// server gets later. It sets an unchanged value too: the server can reload its settings between a statement and its commit.
+pub(super) const SYNC_COMMIT: &str = "0 * length(set_config(
+    'synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), true
+))";
 pub(super) const APPLICATION: &str = "regatta-entities";
 /// The server's error repeats this text.
 pub(super) const ROW_UNCHANGED: &str = "a row of the commit has stayed unchanged";

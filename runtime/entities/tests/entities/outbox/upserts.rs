@@ -38,9 +38,11 @@ fn merged_upserts_give_what_the_single_statements_give_and_are_never_much_slower
     server.sql(
         "CREATE TABLE numbers (n bigint PRIMARY KEY); INSERT INTO numbers SELECT generate_series(1, 999);
          CREATE FUNCTION remember() RETURNS trigger LANGUAGE plpgsql
-         AS 'BEGIN NEW.history = concat(OLD.history, OLD.v); RETURN NEW; END';
-         ALTER ROLE test SET synchronous_commit = off",
+         AS 'BEGIN NEW.history = concat(OLD.history, OLD.v); RETURN NEW; END'",
     );
+    // The times must not depend on the disk.
+    server.crash();
+    server.resume_with("-c fsync=off");
     run(async {
         let store = Postgres::new(&server.url()).expect("settings");
         let admin = session(&server).await;

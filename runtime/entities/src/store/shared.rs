@@ -16,14 +16,11 @@ use super::{
 ///
 /// It is also the [`Roster`] of the nodes that use it: `builder.roster(store.clone())`.
 ///
-/// ```
-/// use regatta_entities::store::{SharedStore, Simulated};
+/// ```no_run
+/// use regatta_entities::store::SharedStore;
 ///
-/// let store = match std::env::var("DATABASE") {
-///     Ok(place) => SharedStore::connect(&place)?,
-///     Err(_) => SharedStore::new(Simulated::default()),
-/// };
-/// # Ok::<(), regatta_entities::store::StoreError>(())
+/// let store = SharedStore::connect(&std::env::var("DATABASE")?)?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
 pub struct SharedStore {

@@ -100,7 +100,7 @@ impl Command {
                 let lines = File::create_new(file).map_err(named)?;
                 let exported = transfer::export(&store, kind.clone().leak(), BufWriter::new(&lines)).await;
                 let count = exported.inspect_err(|_| drop(std::fs::remove_file(file)))?;
-                lines.sync_all().map_err(named)?;
+                lines.sync_all().and_then(|()| sync_folder_of(file)).map_err(named)?;
                 Ok(format!("exported {count} of `{kind}`"))
             }
             Self::Import { file, shards, .. } => {
@@ -126,6 +126,12 @@ impl Command {
             }
         }
     }
+}
+
+/// A new file can vanish in a power cut until its folder is synced too.
+fn sync_folder_of(file: &Path) -> std::io::Result<()> {
+    let file = std::path::absolute(file)?;
+    file.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
 fn in_file(file: &Path, error: &std::io::Error) -> String {

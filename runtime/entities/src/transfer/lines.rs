@@ -124,9 +124,7 @@ impl<R: BufRead> Reader<R> {
             Line::Entity { key, .. } if !is_key(&key) => Err("has a key that is empty or too long"),
             Line::Entity { key, state, record } => {
                 let record = BASE64_STANDARD.decode(record).map_err(|_| "has a record that is not Base64")?;
-                // Through text, as the line's own state has come.
-                let expected = || view(&record).and_then(|view| serde_json::from_str(&view.to_string()).ok());
-                if state.is_some() && state != expected() {
+                if state.is_some() && state != view(&record) {
                     return Err("has a `state` that differs from its `record`, and edits are not imported");
                 }
                 self.count += 1;

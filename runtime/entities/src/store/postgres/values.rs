@@ -12,8 +12,25 @@ use crate::store::values::value::uuid_text;
 use crate::store::{SqlRow, SqlValue, StoreError};
 
 pub(super) fn parameter(value: SqlValue) -> (Parameter, Type) {
+    let value = match value {
+        // The server keeps only 15 digits of a `float8` that it puts into a `numeric` column. From `numeric` to `float8`, it loses
+        // nothing. But `numeric` has no negative zero, and no infinity before version 14.
+        SqlValue::Real(number) if number.is_finite() && number.to_bits() != (-0.0_f64).to_bits() => {
+            SqlValue::Decimal(decimal_text(number))
+        }
+        other => other,
+    };
     let kind = type_of(&value);
     (Parameter(value), kind)
+}
+
+/// The shortest digits that give this float again. A whole number that may come back as an `i64` has its exact digits.
+fn decimal_text(number: f64) -> String {
+    if number.fract() == 0.0 && number.abs() <= i64::MAX as f64 {
+        format!("{number:.0}")
+    } else {
+        number.to_string()
+    }
 }
 
 const fn type_of(value: &SqlValue) -> Type {
@@ -21,6 +38,7 @@ const fn type_of(value: &SqlValue) -> Type {
         SqlValue::Bool(_) => Type::BOOL,
         SqlValue::Integer(_) => Type::INT8,
         SqlValue::Real(_) => Type::FLOAT8,
+        SqlValue::Decimal(_) => Type::NUMERIC,
         SqlValue::Text(_) => Type::TEXT,
         SqlValue::Bytes(_) => Type::BYTEA,
         // The server takes the type from the statement, as for a literal. So a time fits `timestamp` and `timestamptz`,
@@ -54,6 +72,7 @@ impl ToSql for Parameter {
             SqlValue::Bool(truth) => truth.to_sql(kind, out),
             SqlValue::Integer(number) => number.to_sql(kind, out),
             SqlValue::Real(number) => number.to_sql(kind, out),
+            SqlValue::Decimal(digits) => digits.to_sql(kind, out),
             SqlValue::Text(text) => escape::text(text.clone()).to_sql(kind, out),
             SqlValue::Bytes(bytes) => bytes.to_sql(kind, out),
             SqlValue::Uuid(id) => uuid_text(*id).to_sql(kind, out),
@@ -68,7 +87,7 @@ impl ToSql for Parameter {
 
     /// By the value, because a prepared statement has the type that the server has inferred.
     fn encode_format(&self, _: &Type) -> Format {
-        if type_of(&self.0) == Type::UNKNOWN { Format::Text } else { Format::Binary }
+        if matches!(type_of(&self.0), Type::UNKNOWN | Type::NUMERIC) { Format::Text } else { Format::Binary }
     }
 
     to_sql_checked!();
@@ -109,7 +128,7 @@ impl FromSql<'_> for Column {
     }
 }
 
-/// An integer if it has no decimal places and fits, and otherwise the nearest float.
+/// An integer if it has no decimal places and fits, and otherwise its digits as the server prints them.
 ///
 /// The format is that of the server's `numeric_send`: the number of digits, the power of the first, the sign, the decimal
 /// places, and then the digits, whose base is 10,000.
@@ -126,22 +145,27 @@ fn numeric(raw: &[u8]) -> Result<SqlValue, Failure> {
         _ => return Ok(f64::NAN.into()),
     };
 
-    let decimals: String = digits.iter().map(|digit| format!("{digit:04}")).collect();
-    let before_point = 4 * (i32::from(power.cast_signed()) + 1);
-    if *places == 0
-        && let Ok(width) = u8::try_from(before_point).map(usize::from)
-        && let Ok(integer) = format!("{sign}0{decimals:0<width$}").parse::<i64>()
-    {
-        return Ok(integer.into());
+    // The server leaves out the groups of zeros at both ends.
+    let power = i32::from(power.cast_signed());
+    let group = |of_power: i32| {
+        let digit = usize::try_from(power - of_power).ok().and_then(|index| digits.get(index));
+        format!("{:04}", digit.unwrap_or(&0))
+    };
+    let integer: String = (0..=power).rev().map(group).collect();
+    let integer = format!("{sign}{:0>1}", integer.trim_start_matches('0'));
+    if *places == 0 {
+        return Ok(integer.parse().map_or(SqlValue::Decimal(integer), SqlValue::Integer));
     }
-    Ok(format!("{sign}0.{decimals}0e{before_point}").parse::<f64>()?.into())
+
+    let fraction: String = (1..=places.div_ceil(4)).map(|place| group(-i32::from(place))).collect();
+    Ok(SqlValue::Decimal(format!("{integer}.{}", &fraction[..usize::from(*places)])))
 }
 
 fn json(raw: &[u8]) -> Result<String, Failure> {
     let text = escape::undo(str::from_utf8(raw)?.to_owned()).replace('\0', r"\u0000");
     // The server adds spaces and has its own order of keys. SQLite returns the text that was bound.
     #[cfg(feature = "json")]
-    let text = serde_json::from_str(&text).map_or(text, crate::store::values::json::sorted_text);
+    let text = crate::store::values::json::sorted_text(&text).unwrap_or(text);
     Ok(text)
 }
 

@@ -4,6 +4,8 @@ use std::collections::HashSet;
 use std::fmt;
 use std::mem::{Discriminant, discriminant};
 
+use regatta_text::numbers::{exact_float, replace_in_json};
+
 use crate::store::values::decode::whole;
 use crate::store::{SqlRow, SqlValue};
 
@@ -100,9 +102,10 @@ fn line(row: &SqlRow, name: fn(&str) -> String) -> Vec<String> {
         SqlValue::Null => "NULL".to_owned(),
         SqlValue::Bool(truth) => i64::from(*truth).to_string(),
         SqlValue::Integer(number) => number.to_string(),
-        // The last digits of a sum or an average depend on how it is computed.
-        SqlValue::Real(number) => {
-            whole(*number).map_or_else(|| format!("{number:.11e}"), |it| it.to_string())
+        SqlValue::Real(number) => rounded(*number),
+        SqlValue::Decimal(digits) => digits.parse().map_or_else(|_| digits.clone(), rounded),
+        SqlValue::Text(json) if json.starts_with(['[', '{']) => {
+            format!("{:?}", replace_in_json(json, without_exponent))
         }
         SqlValue::Text(text) => format!("{text:?}"),
         other => format!("{other:?}"),
@@ -111,6 +114,17 @@ fn line(row: &SqlRow, name: fn(&str) -> String) -> Vec<String> {
         row.iter().map(|(column, value)| format!("{} = {}", name(column), text(value))).collect();
     columns.sort();
     columns
+}
+
+/// The last digits of a sum or an average depend on how it is computed.
+fn rounded(number: f64) -> String {
+    whole(number).map_or_else(|| format!("{number:.11e}"), |it| it.to_string())
+}
+
+/// As `jsonb` has a number.
+fn without_exponent(number: &str) -> String {
+    let float = exact_float(number).filter(|_| number.contains(['e', 'E']));
+    float.map_or_else(|| number.to_owned(), |float| float.to_string())
 }
 
 fn compare(simulated: &[Vec<String>], postgres: &[Vec<String>]) -> Option<String> {

@@ -111,6 +111,7 @@ enum Value {
     Uuid([u8; 16]),
     UnixUs(i64),
     Json(String),
+    Decimal(String),
 }
 
 impl From<SqlValue> for Value {
@@ -125,6 +126,7 @@ impl From<SqlValue> for Value {
             SqlValue::Uuid(id) => Self::Uuid(id),
             SqlValue::Timestamp(time) => Self::UnixUs(calendar::unix_us(time)),
             SqlValue::Json(json) => Self::Json(json),
+            SqlValue::Decimal(digits) => Self::Decimal(digits),
         }
     }
 }
@@ -142,6 +144,7 @@ impl From<Value> for SqlValue {
             Value::UnixUs(us @ 0..) => Self::Timestamp(UNIX_EPOCH + Duration::from_micros(us.unsigned_abs())),
             Value::UnixUs(us) => Self::Timestamp(UNIX_EPOCH - Duration::from_micros(us.unsigned_abs())),
             Value::Json(json) => Self::Json(json),
+            Value::Decimal(digits) => Self::Decimal(digits),
         }
     }
 }

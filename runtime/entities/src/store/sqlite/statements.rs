@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use rusqlite::types::ValueRef;
+use regatta_text::numbers::exact_float;
+use rusqlite::types::{Value, ValueRef};
 use rusqlite::{CachedStatement, Connection, Transaction, TransactionBehavior};
 
 use super::{Access, Sqlite};
@@ -101,11 +102,33 @@ fn bind(statement: &mut CachedStatement<'_>, name: &str, value: &SqlValue) -> Re
         SqlValue::Bool(truth) => statement.raw_bind_parameter(name, truth),
         SqlValue::Integer(number) => statement.raw_bind_parameter(name, number),
         SqlValue::Real(number) => statement.raw_bind_parameter(name, number),
+        SqlValue::Decimal(digits) => {
+            statement.raw_bind_parameter(name, exact_number(digits).ok_or_else(|| too_many_digits(name))?)
+        }
+        // A column of the type `jsonb` makes a number of any text that is one, and rounds it. It leaves bytes alone.
+        SqlValue::Json(text) if is_long_number(text.trim()) => {
+            statement.raw_bind_parameter(name, text.as_bytes())
+        }
         SqlValue::Text(text) | SqlValue::Json(text) => statement.raw_bind_parameter(name, text),
         SqlValue::Bytes(bytes) => statement.raw_bind_parameter(name, bytes),
         SqlValue::Uuid(id) => statement.raw_bind_parameter(name, uuid_text(*id)),
         SqlValue::Timestamp(time) => statement.raw_bind_parameter(name, time_text(unix_us(*time))?),
     }?)
+}
+
+/// `None` if SQLite would round the number.
+fn exact_number(digits: &str) -> Option<Value> {
+    digits.parse().map(Value::Integer).ok().or_else(|| exact_float(digits).map(Value::Real))
+}
+
+fn is_long_number(json: &str) -> bool {
+    json.starts_with(|first: char| first == '-' || first.is_ascii_digit()) && exact_number(json).is_none()
+}
+
+fn too_many_digits(parameter: &str) -> StoreError {
+    StoreError::new(format!(
+        "SQLite cannot hold the decimal in {parameter} exactly; round it, or bind it as a string for a `text` column"
+    ))
 }
 
 fn too_slow(done: usize, all: usize, limit: Duration) -> StoreError {

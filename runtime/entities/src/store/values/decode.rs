@@ -1,8 +1,10 @@
 //! Makes the program's type of a row.
 //!
 //! The stores differ in the types that they return: SQLite has no truth values, and either may return a whole number as a
-//! float. So the type of the field decides how a value is read. No conversion loses anything.
+//! float. So the type of the field decides how a value is read. No conversion loses anything, except that a float
+//! field takes the nearest float of a decimal.
 
+use regatta_text::numbers::exact_float;
 use serde::de::value::{Error, MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, Error as _, IntoDeserializer, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
@@ -59,17 +61,40 @@ impl<'de> Deserializer<'de> for Columns {
 struct Column(SqlValue);
 
 impl Column {
-    fn into_integer(self) -> Self {
+    fn deserialize_integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
-            SqlValue::Bool(truth) => Self(SqlValue::Integer(truth.into())),
-            SqlValue::Real(number) => whole(number).map_or(self, |number| Self(number.into())),
-            _ => self,
+            SqlValue::Bool(truth) => visitor.visit_u64(truth.into()),
+            SqlValue::Real(number) => {
+                whole(number).map_or(self, |number| Self(number.into())).deserialize_any(visitor)
+            }
+            SqlValue::Decimal(digits) => {
+                let integer = match digits.split_once('.') {
+                    Some((integer, places)) if places.bytes().all(|digit| digit == b'0') => integer,
+                    _ => &digits,
+                };
+                // Serde's narrower integers take no integer of 128 bits, however small it is.
+                if let Ok(number) = integer.parse::<i64>() {
+                    Self(number.into()).deserialize_any(visitor)
+                } else if let Ok(number) = integer.parse() {
+                    visitor.visit_u64(number)
+                } else if let Ok(number) = integer.parse() {
+                    visitor.visit_u128(number)
+                } else if let Ok(number) = integer.parse() {
+                    visitor.visit_i128(number)
+                } else {
+                    Err(Error::custom(format_args!("`{digits}` does not fit into an integer")))
+                }
+            }
+            _ => self.deserialize_any(visitor),
         }
     }
 
     /// Refuses a number that the field's type, which `narrow` converts to, would round.
     fn into_float(self, narrow: fn(f64) -> f64) -> Result<Self, Error> {
         match self.0 {
+            SqlValue::Decimal(digits) => {
+                Self(SqlValue::Real(digits.parse().map_err(Error::custom)?)).into_float(narrow)
+            }
             SqlValue::Integer(number) if narrow(number as f64) as i128 != number.into() => {
                 Err(Error::custom(format_args!("integer `{number}` does not fit into the float")))
             }
@@ -84,7 +109,7 @@ impl Column {
 macro_rules! integers {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            self.into_integer().deserialize_any(visitor)
+            self.deserialize_integer(visitor)
         }
     )*};
 }
@@ -99,6 +124,10 @@ impl<'de> Deserializer<'de> for Column {
             SqlValue::Integer(number @ 0..) => visitor.visit_u64(number.cast_unsigned()),
             SqlValue::Integer(number) => visitor.visit_i64(number),
             SqlValue::Real(number) => visitor.visit_f64(number),
+            SqlValue::Decimal(digits) => match exact_float(&digits) {
+                Some(number) => visitor.visit_f64(number),
+                None => visitor.visit_string(digits),
+            },
             SqlValue::Text(text) | SqlValue::Json(text) => visitor.visit_string(text),
             SqlValue::Bytes(bytes) => visitor.visit_byte_buf(bytes),
             SqlValue::Uuid(id) => visitor.visit_string(super::value::uuid_text(id)),
@@ -126,6 +155,20 @@ impl<'de> Deserializer<'de> for Column {
         self.into_float(|number| number)?.deserialize_any(visitor)
     }
 
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        // A `numeric` column can give any of these, by its value and by the store.
+        match self.0 {
+            SqlValue::Integer(number) => visitor.visit_string(number.to_string()),
+            SqlValue::Real(number) => visitor.visit_string(number.to_string()),
+            SqlValue::Decimal(digits) => visitor.visit_string(digits),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_string(visitor)
+    }
+
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
             SqlValue::Null => visitor.visit_none(),
@@ -133,8 +176,14 @@ impl<'de> Deserializer<'de> for Column {
         }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            // SQLite has JSON as bytes if it is only a long number.
+            SqlValue::Bytes(bytes) if name == "JsonColumn" => {
+                visitor.visit_newtype_struct(Self(String::from_utf8(bytes).map_err(Error::custom)?.into()))
+            }
+            _ => visitor.visit_newtype_struct(self),
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -191,7 +240,7 @@ impl<'de> Deserializer<'de> for Column {
         }
     }
 
-    forward_to_deserialize_any!(char str string bytes byte_buf unit unit_struct map identifier ignored_any);
+    forward_to_deserialize_any!(char bytes byte_buf unit unit_struct map identifier ignored_any);
 }
 
 impl IntoDeserializer<'_, Error> for Column {

@@ -32,7 +32,7 @@ pub struct Json<T>(
 
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Json<T> {
     fn deserialize<D: Deserializer<'de>>(column: D) -> Result<Self, D::Error> {
-        let value = match Value::deserialize(column)? {
+        let value = match JsonColumn::deserialize(column)?.0 {
             Value::String(text) => serde_json::from_str(&text),
             // SQLite stores a text that is only a number as that number.
             number => serde_json::from_value(number),
@@ -41,15 +41,35 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Json<T> {
     }
 }
 
+/// The decoder of rows knows this name.
+#[derive(Deserialize)]
+struct JsonColumn(Value);
+
 /// Equal values get the same text, because SQLite compares that.
 impl From<Value> for SqlValue {
-    fn from(value: Value) -> Self {
-        Self::Json(sorted_text(value))
+    fn from(mut value: Value) -> Self {
+        value.sort_all_objects();
+        Self::Json(value.to_string())
     }
 }
 
-/// Without spaces, and with the keys in order.
-pub(in crate::store) fn sorted_text(mut value: Value) -> String {
+/// A JSON text as a bound [`Value`] has it: without spaces, and with the keys in order. Its numbers keep their digits.
+///
+/// `None` if serde_json cannot read it, as when it is nested too deeply.
+#[cfg(feature = "postgres")]
+pub(in crate::store) fn sorted_text(json: &str) -> Option<String> {
+    use regatta_text::numbers::replace_in_json;
+
+    // A `Value` would round a long number, so it gets only the number's place in this list.
+    let mut numbers = Vec::new();
+    let with_places = replace_in_json(json, |number| {
+        numbers.push(number);
+        (numbers.len() - 1).to_string()
+    });
+
+    let mut value: Value = serde_json::from_str(&with_places).ok()?;
     value.sort_all_objects();
-    value.to_string()
+    Some(replace_in_json(&value.to_string(), |place| {
+        numbers[place.parse::<usize>().expect("each number is a place")]
+    }))
 }

@@ -14,7 +14,7 @@ use super::calendar;
 /// | `uuid` | `uuid::Uuid` (feature `uuid`), or [`Uuid`](Self::Uuid) | `uuid::Uuid`, `String` |
 /// | `timestamptz`, `timestamp` | `SystemTime` | `SystemTime` from 1970 on, `String` |
 /// | `jsonb`, `json` | `serde_json::Value` (feature `json`), or [`Json`](Self::Json) | `Json<T>` (feature `json`), `String` |
-/// | `numeric` | an integer, `f64` | an integer if it is whole, `f64` |
+/// | `numeric` | an integer, `f64`, or [`Decimal`](Self::Decimal) | `String`, an integer if it is whole, the nearest `f64` |
 /// | `date` | | `SystemTime`, `String` |
 ///
 /// Do not cast a parameter to such a type: SQLite makes a number of it. A store returns a UUID, a time, a date and JSON as
@@ -41,8 +41,13 @@ pub enum SqlValue {
     /// A time, rounded down to microseconds. Its text is in UTC, such as `2026-01-31T10:00:00.000000Z`, and so is a column
     /// without a time zone. A statement with a time outside of the years 1 to 9999 fails.
     Timestamp(#[serde(serialize_with = "serialize_time")] SystemTime),
-    /// The text of a JSON value. SQLite compares it as text, and stores JSON that is only a number as that number.
+    /// The text of a JSON value. SQLite compares it as text. It stores JSON that is only a number as that number, or as bytes
+    /// if it would round the number.
     Json(String),
+    /// A number with all its digits, such as `0.10`. SQLite has only `i64` and `f64`, and refuses a number that it would round.
+    ///
+    /// A field that takes any value, such as a `serde_json::Value`, gets a float, or this text if a float would lose digits.
+    Decimal(String),
 }
 
 macro_rules! values_from {

@@ -21,6 +21,17 @@ async fn sqlite_and_the_simulated_store_keep_values() {
     let folder = tempfile::tempdir().expect("a folder");
     keeps_values(&sqlite(&folder).await).await;
     keeps_values(&Simulated::default()).await;
+    keeps_json_that_is_only_a_number(&sqlite(&folder).await).await;
+}
+
+#[tokio::test]
+async fn sqlite_refuses_a_decimal_that_it_would_round() {
+    let store = Simulated::default();
+    let select = |digits: &str| Sql::new("SELECT $1").bind(SqlValue::Decimal(digits.to_owned()));
+    assert_eq!(column::<String>(&store, select("12.5")).await, ["12.5"]);
+
+    let rounded = select("1.000000000000000001").fetch::<BTreeMap<String, String>>(&store).await;
+    assert!(rounded.is_err_and(|error| error.to_string().contains("cannot hold the decimal in $1")));
 }
 
 #[tokio::test]
@@ -29,6 +40,7 @@ async fn postgres_keeps_values_in_any_time_zone() {
     let server = Server::start();
     server.sql("ALTER DATABASE postgres SET timezone = 'Asia/Tokyo'");
     keeps_values(&postgres(&server).await).await;
+    keeps_json_that_is_only_a_number(&postgres(&server).await).await;
 
     // Other programs see an ordinary text as it is, and the instant that was meant.
     assert_eq!(server.sql("SELECT count(*) FROM texts WHERE it = 'ann\u{fffd}'"), "1");
@@ -51,8 +63,19 @@ async fn numbers_and_dates_of_postgres_are_read_as_it_prints_them() {
         let number: f64 = text.parse().expect("a number");
         assert_eq!(column::<f64>(&store, Sql::new("SELECT $1::numeric").bind(text)).await, [number]);
     }
-    let too_large = Sql::new("SELECT 9223372036854775809").fetch::<BTreeMap<String, u64>>(&store).await;
-    assert!(too_large.is_err(), "an integer is never rounded: {too_large:?}");
+    for text in ["0.00", "-0.00001234", "10000.5", "7", "1.000000000000000001", "-123456789012345678901234"] {
+        let number = SqlValue::Decimal(text.to_owned());
+        assert_eq!(column::<String>(&store, Sql::new("SELECT $1").bind(number)).await, [text]);
+    }
+    let select = |number: &str| Sql::new(format!("SELECT {number}"));
+    assert_eq!(column::<u64>(&store, select("9223372036854775809.00")).await, [9_223_372_036_854_775_809]);
+    assert_eq!(column::<i128>(&store, select(&i128::MIN.to_string())).await, [i128::MIN]);
+    assert_eq!(
+        column::<Value>(&store, select("2.50 UNION ALL SELECT 1.000000000000000001")).await,
+        [json!(2.5), json!("1.000000000000000001")]
+    );
+    let not_whole = select("1.000000000000000001").fetch::<BTreeMap<String, u64>>(&store).await;
+    assert!(not_whole.is_err_and(|error| error.to_string().contains("does not fit into an integer")));
 
     // Steps of 367 days meet every day of the year, and the steps of one day two turns of a century.
     for days in ["0, 3652058, 367", "693000, 695000", "729000, 731000", "3652000, 3652058"] {
@@ -347,6 +370,7 @@ struct Thing {
 
 async fn keeps_values(store: &impl Store) {
     keeps_texts_apart(store).await;
+    keeps_digits(store).await;
 
     let thing = |id, at, data| Thing { id: Uuid::from_u128(id), at, plain: at, data: Json(data) };
     let things = [
@@ -411,6 +435,51 @@ async fn keeps_values(store: &impl Store) {
         .await
         .expect_err("its year has five digits");
     assert!(error.to_string().contains("years 1 to 9999"), "{error}");
+}
+
+async fn keeps_digits(store: &impl Store) {
+    let times = Vec::from_iter((1..=200).map(|step| 1_767_225_600.0 + f64::from(step) * 0.123_456_7));
+    let long = r#"{"a":[123456789012345678901234,1.000000000000000001],"bb":2.50,"c":"1.0"}"#;
+    let create = Sql::new("CREATE TABLE numbers (id bigint, data jsonb, exact numeric, near float)");
+    let json = |id: i32, data: SqlValue| {
+        Sql::new("INSERT INTO numbers (id, data) VALUES ($1, $2)").bind(id).bind(data)
+    };
+    let float =
+        |time: &f64| Sql::new("INSERT INTO numbers (exact, near) VALUES ($1, $2)").bind(*time).bind(*time);
+    let statements = [
+        create,
+        json(1, json!(times).into()),
+        json(2, SqlValue::Json(long.to_owned())),
+        json(3, json!([1e-7, 1e21]).into()),
+    ];
+    transact(store, statements.into_iter().chain(times.iter().map(float)).collect())
+        .await
+        .expect("it commits");
+
+    let data = |id: i32| Sql::new("SELECT data FROM numbers WHERE id = $1").bind(id);
+    assert_eq!(column::<String>(store, data(1)).await, [json!(times).to_string()]);
+    assert_eq!(column::<Json<Vec<f64>>>(store, data(1)).await, [Json(times.clone())]);
+    assert_eq!(column::<String>(store, data(2)).await, [long]);
+    assert_eq!(column::<Json<[f64; 2]>>(store, data(3)).await, [Json([1e-7, 1e21])]);
+    for name in ["exact", "near"] {
+        let all = Sql::new(format!("SELECT {name} FROM numbers WHERE id IS NULL ORDER BY 1"));
+        assert_eq!(column::<f64>(store, all).await, times, "{name}");
+    }
+}
+
+/// A replay reports these, because the stores return other types for them.
+async fn keeps_json_that_is_only_a_number(store: &impl Store) {
+    let times = (1..=200).map(|step| (1_767_225_600.0 + f64::from(step) * 0.123_456_7).to_string());
+    let numbers = Vec::from_iter(times.chain([u64::MAX.to_string(), "1.000000000000000001".to_owned()]));
+    let create = Sql::new("CREATE TABLE bare (id bigint, data jsonb)");
+    let inserts = (0..).zip(&numbers).map(|(id, number): (i32, _)| {
+        Sql::new("INSERT INTO bare VALUES ($1, $2)").bind(id).bind(SqlValue::Json(number.clone()))
+    });
+    transact(store, [create].into_iter().chain(inserts).collect()).await.expect("it commits");
+
+    assert_eq!(column::<String>(store, Sql::new("SELECT data FROM bare ORDER BY id")).await, numbers);
+    let largest = Sql::new("SELECT data FROM bare WHERE id = 200");
+    assert_eq!(column::<Json<u64>>(store, largest).await, [Json(u64::MAX)]);
 }
 
 async fn keeps_texts_apart(store: &impl Store) {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use regatta::server::Codec;
+use regatta_text::numbers::{exact_float, replace_in_json};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -22,7 +23,7 @@ impl Json {
         let is_name = word.starts_with(char::is_alphabetic)
             && word.chars().all(|char| char.is_alphanumeric() || char == '_');
         let value: Value = match serde_json::from_str(word) {
-            Ok(value) => value,
+            Ok(value) => refuse_rounding(word).map(|()| value)?,
             Err(_) if is_name => word.into(),
             Err(error) => return Err(format!("it is not JSON: {error}; put it in single quotes")),
         };
@@ -51,6 +52,22 @@ impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
+}
+
+/// A request has integers of 64 bits and floats, and only the node knows the type of a field. A longer number would be rounded.
+fn refuse_rounding(json: &str) -> Result<(), String> {
+    let mut rounded = None;
+    replace_in_json(json, |number| {
+        if number.parse::<u64>().is_err() && number.parse::<i64>().is_err() && exact_float(number).is_none() {
+            rounded.get_or_insert(number);
+        }
+        number
+    });
+    rounded.map_or(Ok(()), |number| {
+        Err(format!(
+            "{number} would lose digits; put it in double quotes for a large integer or a decimal, or round it for a float"
+        ))
+    })
 }
 
 /// CBOR as a text and as a part of a JSON document. Other bytes are shown in hexadecimal.
@@ -147,5 +164,24 @@ impl<'de> Visitor<'de> for AnyValue {
             entries.push(format!("{key}:{value}"));
         }
         Ok(Text(format!("{{{}}}", entries.join(","))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_reaches_the_node_and_comes_back_with_its_digits_or_is_refused() {
+        let text = "[1767225624.4444265,18446744073709551615,-9223372036854775808]";
+        let request = Json::parse(text).expect("JSON");
+        let received: (f64, u64, i64) = Codec::Cbor.decode(request.cbor()).expect("three numbers");
+        assert_eq!(received, (1_767_225_624.444_426_5, u64::MAX, i64::MIN));
+        assert_eq!(as_json(request.cbor()).1.to_string(), text);
+
+        for number in ["18446744073709551617", "1.000000000000000001"] {
+            let error = Json::parse(&format!("[{number}]")).expect_err("it would be rounded");
+            assert!(error.starts_with(&format!("{number} would lose digits")), "{error}");
+        }
     }
 }

@@ -166,6 +166,7 @@ impl From<&Value> for Datum {
             Value::Bool(boolean) => Self::Bool(*boolean),
             Value::Int(int) => Self::Int(*int),
             Value::Float(float) => Self::Double(*float),
+            Value::Written(number) => Self::from(&number.value),
             Value::Text(text) => Self::Text(text.clone()),
             Value::List(elements) => Self::List(List::Observed(elements.clone())),
             Value::Map(entries) => Self::Map(Map::Observed(entries.clone())),

@@ -30,7 +30,7 @@ impl From<NoValue> for Failure {
 /// The variables of an expression: those of the observation, and those of the macros around it.
 #[derive(Debug)]
 pub(super) struct Scope<'a> {
-    observation: &'a Observation,
+    pub(super) observation: &'a Observation,
     pub(super) locals: Vec<(&'a str, Datum)>,
     pub(super) budget: Budget,
     /// What the parts have been, by their ids. Empty unless the caller wants to know.

@@ -150,8 +150,9 @@ fn contains(whole: &Datum, part: &Datum, budget: &mut Budget) -> Result<bool, No
     match (whole, part) {
         // A name among the members of a node is the usual case, and needs no copy of each element.
         (Datum::List(List::Observed(elements)), Datum::Text(text)) => {
-            let at =
-                elements.iter().position(|element| matches!(element, Value::Text(other) if other == text));
+            let at = elements
+                .iter()
+                .position(|element| matches!(element.plain(), Value::Text(other) if other == text));
             budget.spend(at.unwrap_or(elements.len()).saturating_mul(1 + text.len() / BYTES_PER_STEP))?;
             Ok(at.is_some())
         }

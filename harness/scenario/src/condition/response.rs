@@ -7,7 +7,7 @@ use super::check::{self, Wanted};
 use super::coverage::Coverage;
 use super::datum::Datum;
 use super::evaluate::Scope;
-use super::expression::Kind;
+use super::expression::{Expression, Kind};
 use super::shape::Shape;
 use super::{Condition, ConditionError, Observation, Value, parse};
 use crate::diagnostic::Problem;
@@ -72,7 +72,28 @@ impl Condition {
     /// The value of the expression. `None` if it has no value, or a value that no observation can have, such as bytes.
     #[must_use]
     pub fn value(&self, observation: &Observation) -> Option<Value> {
-        Scope::new(observation, STEPS_MAX).evaluate(&self.expression).ok()?.as_value()
+        let scope = || Scope::new(observation, STEPS_MAX);
+        selected(&mut scope(), &self.expression)
+            .or_else(|| scope().evaluate(&self.expression).ok()?.as_value())
+    }
+}
+
+/// The part of the observation that an expression only selects. Unlike a computed number, that part has all its digits.
+fn selected<'a>(scope: &mut Scope<'a>, expression: &'a Expression) -> Option<Value> {
+    match &expression.kind {
+        Kind::Field(map, field) => scope.evaluate(map).ok()?.as_value()?.get(&field.name).cloned(),
+        Kind::Index(whole, key) => match (scope.evaluate(whole).ok()?.as_value()?, scope.evaluate(key).ok()?)
+        {
+            (Value::List(elements), Datum::Int(at)) => elements.get(usize::try_from(at).ok()?).cloned(),
+            (map, Datum::Text(name)) => map.get(&name).cloned(),
+            _ => None,
+        },
+        Kind::Conditional(condition, yes, no) => {
+            let chosen = if scope.boolean(condition).ok()? { yes } else { no };
+            selected(scope, chosen)
+        }
+        Kind::Variable(name) => scope.observation.variable(name).cloned(),
+        _ => None,
     }
 }
 

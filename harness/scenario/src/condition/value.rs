@@ -25,12 +25,24 @@ pub enum Value {
     List(Arc<[Value]>),
     /// Values by name, sorted by name.
     Map(Arc<[(Cow<'static, str>, Value)]>),
+    /// A number of a user's JSON, which is sent on as it was written.
+    Written(Arc<WrittenNumber>),
+}
+
+/// A number that may have more digits than a condition can compute with.
+#[derive(Debug)]
+pub struct WrittenNumber {
+    /// The number in JSON.
+    pub digits: Box<str>,
+    /// What a condition sees.
+    pub value: Value,
 }
 
 impl PartialEq for Value {
     /// An integer equals a float of the same value.
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
+            (Self::Written(one), other) | (other, Self::Written(one)) => one.value == *other,
             (Self::Null, Self::Null) => true,
             (Self::Bool(one), Self::Bool(other)) => one == other,
             (Self::Text(one), Self::Text(other)) => one == other,
@@ -47,6 +59,12 @@ impl Value {
     pub fn get(&self, name: &str) -> Option<&Self> {
         let Self::Map(entries) = self else { return None };
         entries.binary_search_by(|(key, _)| key.as_ref().cmp(name)).ok().map(|at| &entries[at].1)
+    }
+
+    /// The value as a condition sees it.
+    #[must_use]
+    pub fn plain(&self) -> &Self {
+        if let Self::Written(number) = self { &number.value } else { self }
     }
 
     /// The order of two numbers or two texts.
@@ -127,6 +145,7 @@ impl From<&Value> for serde_json::Value {
             Value::Bool(boolean) => (*boolean).into(),
             Value::Int(int) => (*int).into(),
             Value::Float(float) => serde_json::json!(Figure(*float)),
+            Value::Written(number) => Self::from(&number.value),
             Value::Text(text) => (&**text).into(),
             Value::List(values) => values.iter().map(Self::from).collect(),
             Value::Map(entries) => {

@@ -34,6 +34,8 @@ const SHOPPING: &str = r#"
         { name = "order", method = "POST", path = "/orders", keep = { id = "body.id", tag = "headers.etag" } },
         { name = "receipt", path = "/receipt?{{kept.tag}}", check = "body.id == kept.id && body.token == kept.token" },
     ]"#;
+const NUMBERS: &str =
+    r#"{"all":[1767225624.4444265,1.000000000000000001,123456789012345678901234],"price":2.50}"#;
 
 #[derive(Default)]
 struct Shop {
@@ -82,6 +84,7 @@ async fn answer(
             let id = if shop.flaw == "confuses" && count < 50 { "-1" } else { uri.query().expect("an id") };
             format!(r#"{{"id": {id}, "token": "{token}"}}"#).into_response()
         }
+        "/numbers" => NUMBERS.into_response(),
         _ => ().into_response(),
     }
 }
@@ -218,6 +221,25 @@ fn a_value_from_a_file_stays_one_value_in_a_path_a_form_and_json() {
     assert_eq!(seen[1].1, format!("a={encoded}&b"));
     assert_eq!((&*seen[2].0, body(2)), ("/a/%2E%2E", json!(["\"..", "..", "007", "007"])));
     assert_eq!(seen[4], seen[0], "the rows begin again");
+}
+
+#[test]
+fn a_number_of_a_body_or_a_row_is_sent_on_with_its_digits() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("rows.jsonl");
+    std::fs::write(&file, NUMBERS).expect("it is written");
+    let requests = r#"sequence.request = [
+        { name = "read", path = "/numbers", check = "body == row && body.price > 2", keep = { all = "body", time = "body.all[0]", long = "body.all[1]", price = "body.price" } },
+        { name = "whole", path = "/", body = "{{kept.all}}" },
+        { name = "parts", path = "/{{kept.price}}", body = "[{{kept.time}},{{kept.long}}]" },
+        { name = "row", path = "/", body = '{"all":{{row.all}},"price":{{row.price}}}' },
+    ]"#;
+    let (report, seen) =
+        run("", "from = 'user1'\nmodel = 'closed'\nmessages = 1", &format!("data = {file:?}\n{requests}"));
+
+    assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
+    assert_eq!([&seen[1].1, &seen[3].1], [NUMBERS; 2]);
+    assert_eq!((&*seen[2].0, &*seen[2].1), ("/2.50", "[1767225624.4444265,1.000000000000000001]"));
 }
 
 #[test]

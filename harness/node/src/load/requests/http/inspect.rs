@@ -41,7 +41,7 @@ impl Inspection {
         let variables = variables.iter().filter_map(|variable| {
             let value = match variable {
                 ResponseVariable::Status => value::number(reply.status.into()),
-                ResponseVariable::Body => Value::from(&json::parse(&reply.body)?),
+                ResponseVariable::Body => json::parse(&reply.body)?,
                 ResponseVariable::Text => value::text(&String::from_utf8_lossy(&reply.body)),
                 ResponseVariable::Headers => headers(&reply.headers),
                 ResponseVariable::Cookies => cookies(&reply.headers),
@@ -128,7 +128,7 @@ impl Inspection {
 
 /// Whether a map has an entry that is written as this text.
 pub(super) fn has_value(map: &Value, text: &str) -> bool {
-    entries(map).any(|(_, value)| text_of(value) == text)
+    entries(map).any(|(_, value)| text_of(value.plain()) == text)
 }
 
 fn entries(map: &Value) -> impl Iterator<Item = (&str, &Value)> {

@@ -70,11 +70,11 @@ fn decode(bytes: &[u8]) -> Result<String, RowsError> {
 fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
     let lines = (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty());
     let rows = lines.map(|(line, text)| {
-        let Some(serde_json::Value::Object(object)) = json::parse(text.as_bytes()) else {
+        let Some(Value::Map(entries)) = json::parse(text.as_bytes()) else {
             return Err(RowsError::NoObject { line });
         };
-        let names: Vec<String> = object.keys().map(|name| column_name(name)).collect();
-        row(line, &names, object.values().map(Value::from), needed)
+        let names: Vec<String> = entries.iter().map(|(name, _)| column_name(name)).collect();
+        row(line, &names, entries.iter().map(|(_, value)| value.clone()), needed)
     });
     rows.collect()
 }

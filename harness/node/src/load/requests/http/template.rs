@@ -12,6 +12,7 @@ use regatta_scenario::condition::Value;
 use regatta_scenario::model::{HttpRequest, RequestPiece, ValueSource};
 use serde_json::Value as Json;
 
+use super::json;
 use crate::behaviour::{Failure, LoadRequest};
 use crate::http::{Outgoing, is_plain_in_path, percent_encode};
 
@@ -153,7 +154,7 @@ impl Place {
             }
             // CSV and the environment have only texts, also for numbers.
             Self::Json if matches!(serde_json::from_str(&text), Ok(Json::Number(_) | Json::Bool(_))) => text,
-            Self::Json => Json::from(value).to_string().into(),
+            Self::Json => json::write(value).into(),
         }
     }
 }
@@ -174,7 +175,7 @@ impl Values<'_> {
 pub(super) fn text_of(value: &Value) -> Cow<'_, str> {
     match value {
         Value::Text(text) => Cow::Borrowed(text),
-        other => Json::from(other).to_string().into(),
+        other => json::write(other).into(),
     }
 }
 

@@ -1,5 +1,5 @@
 //! Earlier public names, hidden and deprecated, so that programs written against a release keep compiling.
-//! `docs/UPGRADE-OLD.md` lists what Rust cannot alias, and `scripts/compat` checks that nothing else is missing.
+//! `docs/UPGRADE-OLD.md` lists what Rust cannot alias.
 //!
 //! | File | Its one job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Peers of earlier and later releases. Their bytes and words are those of the real builds, which `scripts/compat` runs.
+//! Peers of earlier and later releases. Their bytes and words are those of the real builds.
 
 use std::time::Duration;
 

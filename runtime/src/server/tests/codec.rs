@@ -202,7 +202,11 @@ fn a_value_may_be_nested_128_levels_deep() {
         assert_eq!(Codec::Cbor.encode(&deep).is_ok(), depth <= 128, "a deep value is encoded");
 
         let lists = [vec![0x81; depth], vec![0]].concat();
-        assert_eq!(Codec::Cbor.decode::<IgnoredAny>(&lists).is_ok(), depth <= 128, "a deep value is decoded");
+        assert_eq!(
+            Codec::Cbor.decode_lenient::<IgnoredAny>(&lists).is_ok(),
+            depth <= 128,
+            "a deep value is decoded"
+        );
     }
 
     // Neighbours do not add up to a depth.

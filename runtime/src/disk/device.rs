@@ -37,6 +37,9 @@ pub trait Folder: Debug + Send + Sync {
 
 /// Holds a few bytes beside a journal. While it is open, no other program can open it.
 pub trait MarkStore: Debug + Send + Sync {
+    /// Whether this program has opened it again since.
+    fn is_superseded(&self) -> bool;
+
     /// The bytes, which are none at first.
     fn read(&self) -> Operation<'_, Vec<u8>>;
 

@@ -15,7 +15,7 @@ use super::tear::is_torn;
 /// After a crash, the journal has every record for which [`append`](Self::append) had returned. It may have the first few of
 /// the other records, and never has a part of a record. A journal that is damaged in another way does not open.
 ///
-/// The hidden file `.NAME.mark` beside the journal says how much of it is durable. Copy and restore both files together.
+/// The hidden file `.NAME.mark` beside the journal says how much of it is durable. In a backup, copy it before the journal.
 /// Without the mark, zeros at the end of the journal pass for the result of a crash.
 ///
 /// ```
@@ -48,10 +48,11 @@ pub struct Journal {
 impl Journal {
     /// Opens or creates a journal, and returns it with its records, the oldest first. All of them are read into memory.
     ///
-    /// If a crash has torn the last append, the rest of that append is removed, with a warning in the log.
+    /// If a crash has torn the last append, the rest of that append is removed, with a warning in the log. An earlier
+    /// `Journal` of this name refuses further writes.
     ///
     /// # Errors
-    /// - [`InvalidData`](io::ErrorKind::InvalidData): the file is damaged, or is not a journal of this format. It is left as
+    /// - [`InvalidData`](io::ErrorKind::InvalidData): the file is damaged, cut short or missing, or is not a journal of this format. It is left as
     ///   it is, and the error says where the damage begins.
     /// - [`ResourceBusy`](io::ErrorKind::ResourceBusy): another program, or another [`DataFolder::open`], has the journal open.
     /// - The disk fails.
@@ -63,6 +64,13 @@ impl Journal {
         };
         let (content, stored) = match folder.read(name).await? {
             Some(content) => (Bytes::from(content), stored),
+            None if stored.is_some_and(|mark| !mark.is_empty()) => {
+                let message = format!(
+                    "the journal `{name}` is missing, although it had records; restore it from a backup or a replica, or give \
+                     them up: remove `.{name}.mark` in its folder"
+                );
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+            }
             None => {
                 folder.replace(name, HEADER).await?;
                 (Bytes::from_static(HEADER), None)
@@ -111,6 +119,10 @@ impl Journal {
     pub async fn replace<R: AsRef<[u8]>>(&mut self, records: impl IntoIterator<Item = R>) -> io::Result<()> {
         let bytes = encode(HEADER, records)?;
         drop(self.take_file()?);
+        // A crash may leave either file, and the mark of an empty journal is true of both.
+        self.mark = Mark::of(HEADER);
+        self.reset_mark().await?;
+
         self.mark = Mark::of(&bytes);
         self.folder.replace(&self.name, bytes).await?;
         self.reset_mark().await?;
@@ -126,8 +138,14 @@ impl Journal {
     }
 
     fn take_file(&mut self) -> io::Result<DataFile> {
+        let name = &self.name;
+        if self.mark_store.as_ref().is_some_and(|store| store.is_superseded()) {
+            let message = format!(
+                "nothing is written, because `{name}` has been opened again; use the later `Journal`"
+            );
+            return Err(io::Error::other(message));
+        }
         self.file.take().ok_or_else(|| {
-            let name = &self.name;
             io::Error::other(format!(
                 "nothing is written, because an earlier write to `{name}` has not succeeded; open the journal again"
             ))
@@ -153,17 +171,15 @@ fn read(name: &str, content: &Bytes, mark: Option<Mark>) -> io::Result<(Vec<Byte
     }
 
     let mark = mark.filter(|mark| mark.describes(content));
-    if end < content.len() && !is_torn(content, end, mark) {
+    let is_cut_short = mark.is_some_and(|mark| (end as u64) < mark.end);
+    if is_cut_short || end < content.len() && !is_torn(content, end, mark) {
         return invalid(format!(
-            "the journal `{name}` is damaged in record {}, which begins at byte {end} of {}; nothing was changed; restore \
+            "the journal `{name}` is damaged or cut short in record {}, which begins at byte {end} of {}; nothing was changed; restore \
              the file from a backup or a replica, or give up that record and all later ones: keep a copy, and run \
-             `truncate -s {end} {name}` in its folder",
+             `truncate -s {end} {name}` and `rm -f .{name}.mark` in its folder",
             found.len() + 1,
             content.len()
         ));
-    }
-    if let Some(mark) = mark.filter(|mark| mark.end > end as u64) {
-        tracing::warn!(name, bytes = end, earlier_bytes = mark.end, "a journal was restored or shortened");
     }
     Ok((found, end))
 }

@@ -100,7 +100,7 @@ fn format_1_stays_as_it_is() {
     assert_eq!(journal, b"regatta journal 1\n\0\0\0\0\x1c\xdf\x44\x21");
 
     let mark = Mark::of(HEADER).after(&journal[HEADER.len()..]);
-    let fields = b"\x12\0\0\0\0\0\0\0\x1a\0\0\0\0\0\0\0\x1c\xdf\x44\x21";
+    let fields = b"\x1a\0\0\0\0\0\0\0\x1c\xdf\x44\x21";
     assert_eq!(mark.encode(), encode(b"regatta journal mark 1\n", [fields]).expect("it fits"));
     assert_eq!(Mark::decode(&mark.encode()), Some(mark));
 }
@@ -111,11 +111,14 @@ async fn a_flipped_bit_is_reported_with_its_place_and_the_remedy_works() {
     let [journal, mark] = disk.files();
 
     let error = disk.refusal(&flipped(&journal, 44, 0), &mark, "the second record").await;
-    for part in ["`it` is damaged in record 2, which begins at byte 36 of 1818", "`truncate -s 36 it`"] {
+    for part in [
+        "`it` is damaged or cut short in record 2, which begins at byte 36 of 1818",
+        "`truncate -s 36 it` and `rm -f .it.mark`",
+    ] {
         assert!(error.contains(part), "{error}");
     }
 
-    disk.put(&journal[..36], &mark);
+    disk.put(&journal[..36], &[]);
     assert_eq!(disk.open().await.1, ["record 000"]);
 }
 
@@ -231,15 +234,32 @@ async fn a_torn_or_zeroed_record_ends_the_journal_and_later_ones_are_kept() {
 }
 
 #[tokio::test]
-async fn a_copy_may_end_within_the_last_append_but_not_within_an_earlier_one() {
+async fn a_journal_that_is_cut_short_or_missing_is_refused() {
     let disk = Disk::with_100_records().await;
     let [journal, mark] = disk.files();
 
-    let error = disk.refusal(&journal[..1_000], &mark, "half of the file").await;
-    assert!(error.contains("record 55, which begins at byte 990 of 1000"), "{error}");
+    for (len, record) in [(1_000, 55), (journal.len() - 3, 100), (36, 2), (HEADER.len(), 1)] {
+        let error = disk.refusal(&journal[..len], &mark, "confirmed records are gone").await;
+        assert!(error.contains(&format!("cut short in record {record},")), "{error}");
+    }
 
-    disk.put(&journal[..journal.len() - 3], &mark);
-    assert_eq!(disk.open().await.1.len(), 99);
+    fs::remove_file(disk.path()).expect("it is removed");
+    let error = Journal::open(&disk.folder, "it").await.expect_err("it had records");
+    assert!(error.to_string().contains("`it` is missing, although it had records"), "{error}");
+    assert!(!disk.path().exists());
+}
+
+#[tokio::test]
+async fn only_the_latest_handle_of_a_journal_writes() {
+    let disk = Disk::new();
+    let (mut earlier, _) = disk.open().await;
+    let (mut later, _) = disk.open().await;
+    later.replace(["snapshot"]).await.expect("it is written");
+
+    let error = earlier.append(["lost"]).await.expect_err("its file is gone");
+    assert!(error.to_string().contains("has been opened again"), "{error}");
+    earlier.replace(["lost"]).await.expect_err("it would remove the snapshot");
+    assert_eq!(disk.open().await.1, ["snapshot"]);
 }
 
 #[tokio::test]
@@ -276,7 +296,8 @@ async fn a_journal_goes_on_after_its_records_were_replaced_but_not_after_a_cance
     journal.append(["a", "b"]).await.expect("it is written");
     journal.replace(["ab"]).await.expect("it is written");
     journal.append([""]).await.expect("it is written");
-    assert_eq!(disk.open().await.1, ["ab", ""]);
+    let (mut journal, records) = disk.open().await;
+    assert_eq!(records, ["ab", ""]);
 
     // As a write leaves it that was dropped halfway.
     drop(journal.take_file());

@@ -4,10 +4,15 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 
 /// An open and locked file. All methods block.
 #[derive(Debug)]
-pub(super) struct MarkFile(File);
+pub(super) struct MarkFile {
+    file: File,
+    /// How often this program has opened the journal. Only the latest `Journal` may write.
+    pub(super) openings: AtomicU64,
+}
 
 impl MarkFile {
     /// No valid name begins with a dot, so this is no file of the user.
@@ -28,29 +33,29 @@ impl MarkFile {
                 Err(io::Error::new(io::ErrorKind::ResourceBusy, message))
             }
             // Some file systems have no locks.
-            Ok(()) | Err(TryLockError::Error(_)) => Ok(Self(file)),
+            Ok(()) | Err(TryLockError::Error(_)) => Ok(Self { file, openings: AtomicU64::new(0) }),
         }
     }
 
     pub(super) fn read(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; self.0.metadata()?.len().min(BYTES_MAX) as usize];
-        self.0.read_exact_at(&mut bytes, 0)?;
+        let mut bytes = vec![0; self.file.metadata()?.len().min(BYTES_MAX) as usize];
+        self.file.read_exact_at(&mut bytes, 0)?;
         Ok(bytes)
     }
 
     pub(super) fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, 0)
+        self.file.write_all_at(bytes, 0)
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 }
 
 impl Drop for MarkFile {
     fn drop(&mut self) {
         // Closing is not enough: a child process that is being started shares the lock until its `exec`.
-        let _ = self.0.unlock();
+        let _ = self.file.unlock();
     }
 }
 

@@ -8,6 +8,7 @@ use std::fs::{self, OpenOptions};
 use std::hash::BuildHasher as _;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -85,9 +86,12 @@ impl Folder for RealFolder {
     fn remove<'a>(&'a self, name: &'a str) -> Operation<'a, ()> {
         let (marks, journal) = (self.marks.clone(), name.to_owned());
         self.with_paths(name, move |folder, path| {
-            if_found(fs::remove_file(path))?;
-            if_found(fs::remove_file(MarkFile::path(folder, &journal)))?;
+            // First, because a mark without its journal reports a loss.
+            if if_found(fs::remove_file(MarkFile::path(folder, &journal)))?.is_some() {
+                sync_folder(folder)?;
+            }
             marks.lock().remove(&journal);
+            if_found(fs::remove_file(path))?;
             sync_folder(folder)
         })
     }
@@ -114,7 +118,8 @@ impl Folder for RealFolder {
                 None => Arc::new(MarkFile::open(folder, &journal)?),
             };
             marks.lock().insert(journal, Arc::downgrade(&file));
-            Ok(Some(Box::new(RealMark { file, lock }) as Box<dyn MarkStore>))
+            let opening = file.openings.fetch_add(1, SeqCst) + 1;
+            Ok(Some(Box::new(RealMark { file, lock, opening }) as Box<dyn MarkStore>))
         })
     }
 }
@@ -124,9 +129,14 @@ struct RealMark {
     file: Arc<MarkFile>,
     /// The lock of the journal's name.
     lock: Lock,
+    opening: u64,
 }
 
 impl MarkStore for RealMark {
+    fn is_superseded(&self) -> bool {
+        self.file.openings.load(SeqCst) != self.opening
+    }
+
     fn read(&self) -> Operation<'_, Vec<u8>> {
         let file = self.file.clone();
         self.lock.run(move || file.read())

@@ -7,15 +7,8 @@
 use super::mark::Mark;
 use super::records::{self, FRAME_BYTES, Frame};
 
-/// Whether a crash explains that the record at the offset `at` of a journal is not whole.
+/// Whether a crash explains that the record at the offset `at` of a journal is not whole. It lies behind the `mark`.
 pub(super) fn is_torn(content: &[u8], at: usize, mark: Option<Mark>) -> bool {
-    if let Some(Mark { last_append, end, .. }) = mark {
-        // A copy of the journal that was taken during the last append is shorter than the mark that was copied after it.
-        let confirmed = if (content.len() as u64) < end { last_append } else { end };
-        if (at as u64) < confirmed {
-            return false;
-        }
-    }
     let Some(frame) = Frame::read(&content[at..]) else { return true };
 
     let end = (at + FRAME_BYTES).saturating_add(frame.length as usize);

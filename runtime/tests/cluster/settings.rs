@@ -85,6 +85,7 @@ fn a_variable_that_resembles_a_setting_stops_the_start() {
     for (variable, meant) in [
         ("REGATTA_ACL_FILE", "REGATTA_ACL"),
         ("REGATTA_ACLFILE", "REGATTA_ACL"),
+        ("REGATTA_ADDR", "REGATTA_ADDRESS"),
         ("REGATA_ACL", "REGATTA_ACL"),
         ("REGATTA__ACL", "REGATTA_ACL"),
         ("regatta_audit", "REGATTA_AUDIT"),

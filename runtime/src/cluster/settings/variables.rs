@@ -34,7 +34,10 @@ pub(super) fn meant(variable: &str) -> Option<String> {
         let is_within = |known: &&str| known.split('_').all(|word| words.contains(&word));
         // As in `REGATTA_ACLFILE`. Other settings also begin unrelated words, such as `NAMESPACE`.
         let is_joined = |known: &&str| ["ACL", "AUDIT"].contains(known) && name.starts_with(known);
-        nearest(&name, known()).or_else(|| known().find(is_within)).or_else(|| known().find(is_joined))
+        // As in `REGATTA_ADDR`.
+        let is_shortened = |known: &&str| name.len() >= 4 && known.starts_with(&name);
+        nearest(&name, known())
+            .or_else(|| known().find(|known| is_within(known) || is_joined(known) || is_shortened(known)))
     } else {
         // With a mistake in the prefix, only an exact name shows that the variable is meant for a node.
         nearest(first, [prefix]).and_then(|_| known().find(|known| *known == name))

@@ -338,7 +338,7 @@ impl AnyKind {
         }
         if store.is_some() == *is_in_memory {
             return Err(HostError::Declaration(format!(
-                "`{}` needs either a store or `in_memory`; call `store` on its builder to keep its state, or only \
+                "`{}` needs either a store or `in_memory`, and not both; call `store` on its builder to keep its state, or \
                  `in_memory` if an entity may lose its state",
                 self.name
             )));

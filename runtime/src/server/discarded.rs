@@ -71,7 +71,7 @@ impl<'de> Visitor<'de> for AnyValue {
     discard!(visit_u64(u64) visit_i64(i64) visit_u128(u128) visit_i128(i128));
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Discarded, E> {
-        if text == PROBE { Err(E::custom("the field is read")) } else { Ok(Discarded) }
+        if text == PROBE { Err(E::custom(PROBE)) } else { Ok(Discarded) }
     }
 
     fn visit_some<D: Deserializer<'de>>(self, content: D) -> Result<Discarded, D::Error> {

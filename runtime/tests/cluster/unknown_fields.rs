@@ -169,6 +169,77 @@ fn a_type_discards_only_what_it_declares() {
         assert_refused::<One>(&more, "unknown field `other`");
         assert_eq!(refusal::<All>(&more), None);
     }
+    let many: Value = (0..1_000).map(|key| (key.to_string(), 1)).chain([("price".to_owned(), 1)]).collect();
+    assert_eq!(refusal::<All>(&many), None);
+}
+
+#[test]
+fn a_field_that_moves_to_another_variant_is_refused() {
+    let entries =
+        json!([{ "type": "Deposit", "cents": 1 }, { "type": "Withdrawal", "cents": 1, "note": "rent" }]);
+    assert_refused::<Vec<Entry>>(&entries, "unknown field `note`");
+}
+
+#[test]
+fn a_variant_that_discards_a_field_hides_no_other_variant_that_lacks_it() {
+    messages! {
+        #[serde(tag = "type")]
+        enum Event { Paid { id: String, #[serde(default, skip_serializing)] note: Discarded }, Refund { id: String } }
+    }
+    let event = |id: usize, kind| json!({ "type": kind, "id": id.to_string(), "note": "text" });
+    let mut events = Vec::from_iter((0..20_000).map(|id| event(id, "Paid")));
+    assert_eq!(refusal::<Vec<Event>>(&events), None);
+
+    events.push(event(0, "Refund"));
+    assert_refused::<Vec<Event>>(&events, "unknown field `note`");
+}
+
+#[test]
+fn a_type_that_reads_through_a_json_value_refuses_a_field_too() {
+    messages! {
+        struct Wrapped { #[serde(deserialize_with = "through_json")] order: Order }
+    }
+    fn through_json<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Order, D::Error> {
+        serde_json::from_value(Value::deserialize(input)?).map_err(serde::de::Error::custom)
+    }
+    assert_refused::<Wrapped>(
+        &json!({ "order": { "price": 1, "tips": 5 } }),
+        "in `order`: unknown field `tips`",
+    );
+}
+
+#[test]
+fn a_known_field_is_read_where_serde_swallows_errors_or_leaves_out_a_default() {
+    messages! {
+        struct Inner { #[serde(alias = "cost")] price: u32 }
+        struct Optional { #[serde(flatten)] inner: Option<Inner> }
+        #[serde(untagged)]
+        enum Either { Inner(Inner), Empty {} }
+        #[serde(tag = "type")]
+        struct Row { #[serde(default = "one", skip_serializing_if = "is_one")] count: u32 }
+        struct Rows { rows: Vec<Row>, more: Value }
+    }
+    const fn one() -> u32 {
+        1
+    }
+    const fn is_one(count: &u32) -> bool {
+        *count == 1
+    }
+    assert_eq!(refusal::<Optional>(&json!({ "cost": 1 })), None);
+    assert_eq!(refusal::<Either>(&json!({ "cost": 1 })), None);
+
+    let rows = Vec::from_iter((0..100).map(|row| json!({ "type": "Row", "count": 1 + row / 99 })));
+    assert_eq!(refusal::<Rows>(&json!({ "rows": rows, "more": { "a": 1 } })), None);
+}
+
+#[test]
+fn a_value_that_needs_too_many_probes_is_refused() {
+    messages! {
+        struct Open { #[serde(flatten)] rest: Discarded }
+    }
+    let different = Vec::from_iter((0..2_000).map(|key| json!({ key.to_string(): "x".repeat(4_000) })));
+    let refusal = refusal::<Vec<Open>>(&different).expect("the work is bounded");
+    assert!(refusal.starts_with("too many fields differ"), "{refusal}");
 }
 
 proptest! {

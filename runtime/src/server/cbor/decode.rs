@@ -26,9 +26,9 @@ pub(in crate::server) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], s
     let mut decoder = Decoder::new(bytes, source);
     let value = decoder.whole()?;
     if decoder.may_have_dropped {
-        // If the value cannot be encoded, the probes alone decide.
-        let kept = encode(&value).unwrap_or_default();
-        unknown::check(bytes, &kept, &|probed| decode_lenient::<T>(probed, source).is_ok())?;
+        // If a value cannot be encoded, only the probes that fail show which fields it has read.
+        let kept = |value: &T| encode(value).unwrap_or_default();
+        unknown::check(bytes, &kept(&value), &|probed| Ok(kept(&decode_lenient(probed, source)?)))?;
     }
     Ok(value)
 }

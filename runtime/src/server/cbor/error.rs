@@ -34,14 +34,15 @@ impl Error {
     /// Notes that the problem lies within this field or variant.
     #[cold]
     pub(super) fn within(mut self, name: &str) -> Self {
-        self.add_parent(name);
-        self
-    }
-
-    pub(super) fn add_parent(&mut self, name: &str) {
         if self.0.path.len() < PATH_MAX {
             self.0.path.push(name.to_owned());
         }
+        self
+    }
+
+    /// Serde lets a type pass only a text to its decoder.
+    pub(super) fn says(&self, text: &str) -> bool {
+        self.0.text == text
     }
 }
 

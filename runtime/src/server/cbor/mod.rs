@@ -8,7 +8,7 @@
 //! | `encode` | from a value to bytes |
 //! | `item` | from bytes to items |
 //! | `decode` | from items to a value |
-//! | `unknown` | which field a value has lost on that way |
+//! | `fields`, `unknown` | the fields in the bytes; which of them a value has lost |
 //! | `error` | what is wrong, and in which field |
 //!
 //! # Invariants
@@ -20,6 +20,7 @@
 mod decode;
 mod encode;
 mod error;
+mod fields;
 mod item;
 mod unknown;
 

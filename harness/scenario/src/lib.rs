@@ -38,7 +38,7 @@ pub mod judge;
 pub mod model;
 mod read;
 pub mod read_only;
-mod secrets;
+pub mod secrets;
 pub mod swarm;
 mod tree;
 mod vocabulary;
@@ -55,6 +55,5 @@ pub use regatta_text::units::duration;
 pub use regatta_text::{columns, diagnostic, exit, files, name_text, printable, shell};
 #[doc(inline)]
 pub use regatta_types::{Words, fnv, random};
-pub use secrets::Secrets;
 pub use tree::MISTAKES_MAX;
 pub use vocabulary::Vocabulary;

@@ -25,10 +25,11 @@ pub fn explanation(line: &str) -> String {
     let to_find_it = if line.contains('/') { "" } else { "; a run in `sim` names the path" };
     format!(
         "the project and the files of this machine are read-only, and a node has printed \"{}\"; \
-         write to `{{{{data}}}}` or `/tmp`, or list the path in `shared_paths`{to_find_it}",
+         if it needs that file, write to `{{{{data}}}}` or `/tmp`, or list the path in `shared_paths`{to_find_it}",
         name_text(line.trim())
     )
 }
 
-/// Those of the C library, of Erlang, and of SQLite.
-const WORDINGS: [&str; 3] = ["read-only file system", "erofs", "readonly database"];
+/// Those of the C library, of Erlang, and of SQLite for a file that exists and for a new one.
+const WORDINGS: [&str; 4] =
+    ["read-only file system", "erofs", "readonly database", "unable to open database file"];

@@ -112,7 +112,12 @@ impl Replay {
         let now = report.digest.map(|digest| format!("{digest:016x}"));
         let differs = then.digest.is_some() && now.is_some() && then.digest != now;
         let changed = programs::changed(&manifest.dependencies, &report);
-        let must_repeat = changed.is_empty() && self.break_at.is_none() && manifest.is_of_this_build();
+        // A stored checksum of a value would confirm a guess, so nobody knows whether one has changed.
+        let variables = Vec::from_iter(job.scenario.variables().into_iter().map(|name| format!("`{name}`")));
+        let must_repeat = changed.is_empty()
+            && variables.is_empty()
+            && self.break_at.is_none()
+            && manifest.is_of_this_build();
         let diverges = differs && must_repeat && job.scenario.has_only_commands();
         if diverges && !twice {
             programs::overrule(&mut report, format!("{}\n{}", programs::DIVERGES, programs::WHY_IT_DIVERGES));
@@ -139,6 +144,11 @@ impl Replay {
                 OTHER_BUILD.to_owned()
             } else if self.break_at.is_some() {
                 AT_PROMPT.to_owned()
+            } else if !variables.is_empty() {
+                format!(
+                    "the file reads {}, and no value is stored; set each as it was in that run",
+                    variables.join(", ")
+                )
             } else {
                 format!("{NOT_DETERMINISTIC}; {}", report.why_it_differs())
             };

@@ -197,8 +197,9 @@ impl Tally {
 
         // The first line names the call, so there are no more limits than calls.
         let limits = &mut self.document.limits;
-        let is_same =
-            |known: &Discovery| known.finding.message.lines().next() == limit.message.lines().next();
+        let is_same = |known: &Discovery| {
+            known.finding.real().message.lines().next() == limit.real().message.lines().next()
+        };
         let index = limits.iter().position(is_same).unwrap_or_else(|| {
             limits.push(Discovery::new(limit.clone(), self.document.duration_ms));
             limits.len() - 1
@@ -262,7 +263,7 @@ pub(super) fn failure(report: &RunReport) -> Option<&Finding> {
 /// Shows a finding as this run has it.
 pub(super) fn describe(discovery: &mut Discovery, finding: &Finding, report: &RunReport) {
     discovery.finding = finding.clone();
-    discovery.set_aside_with = line_to_set_aside(finding);
+    discovery.set_aside_with = line_to_set_aside(finding, &report.scenario);
 
     let failed = report.undone_commands().into_iter().filter(|(_, why)| *why == Undone::Failed);
     let failed = failed.map(|(step, _)| format!("the command of `{step}` has failed in this run"));

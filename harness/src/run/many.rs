@@ -18,7 +18,7 @@ use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
 use super::session::RunOptions;
-use super::single::run;
+use super::single::{run, run_with_secrets};
 use super::verdict::RunReport;
 use super::{apart, programs};
 
@@ -83,6 +83,10 @@ impl Job {
             }
             first
         };
+        self.catching_panic(make)
+    }
+
+    fn catching_panic(&self, make: impl FnOnce() -> RunReport) -> RunReport {
         catch_unwind(AssertUnwindSafe(make))
             .unwrap_or_else(|panic| self.failed(format!("it panicked: {}", panic_text(&*panic))))
     }
@@ -129,7 +133,8 @@ impl Job {
 /// Does the job for which a suite has started this program again, if it has.
 pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
     apart::simulate_if_asked(behaviours, |scenario, options| {
-        Job { scenario, world: World::Sim, seed: options.seed, twice: false }.run(options)
+        let job = Job { scenario, world: World::Sim, seed: options.seed, twice: false };
+        job.catching_panic(|| run_with_secrets(job.scenario.clone(), job.world, options))
     })
 }
 

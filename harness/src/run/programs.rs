@@ -27,6 +27,12 @@ pub(crate) const DIVERGES: &str = "the programs do not repeat with the same seed
 pub(crate) const WHY_IT_DIVERGES: &str = "look for a file or a variable that has changed, a write to `shared_paths`, a condition on \
                                           `memory_kib`, or the instruction `rdrand`; or use `--world namespace`";
 
+/// A part of the name of each call whose data are paths, as in `openat` and `newfstatat`.
+const CALLS_WITH_PATHS: [&str; 12] = [
+    "open", "stat", "access", "mkdir", "rmdir", "chdir", "link", "rename", "truncate", "chmod", "chown",
+    "exec",
+];
+
 const NO_SPEED: &str = "computing takes no virtual time, so the figures of a load show only how long programs wait; \
                         measure their speed in `namespace`";
 
@@ -60,7 +66,8 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
     }
     if let Some(artifacts) = &mut report.artifacts {
         let calls = programs.tracer().trace();
-        let calls = if has_secrets(&report.scenario) { without_data(&calls) } else { calls };
+        let (calls, checksums) = without_secrets(calls, &report.scenario);
+        artifacts.checksums_of_calls = checksums;
         artifacts.files.insert(CALLS.to_owned(), calls);
         artifacts.dependencies = programs.dependencies();
     }
@@ -97,7 +104,9 @@ pub(crate) fn overrule(report: &mut RunReport, message: String) {
 /// Reports two runs of one seed whose system calls differ, and keeps the calls of both. Returns whether they do.
 pub(super) fn report_divergence(first: &mut RunReport, second: &RunReport) -> bool {
     let [own, other] = [&*first, second].map(|report| calls(report.artifacts.as_deref()).to_owned());
-    let Some(place) = first_difference(&own, &other) else { return false };
+    let checksums =
+        [&*first, second].map(|it| it.artifacts.as_ref().map_or(&[][..], |it| &it.checksums_of_calls));
+    let Some(place) = first_difference([&own, &other], checksums) else { return false };
 
     let of_linked_code = if first.scenario.has_only_commands() {
         String::new()
@@ -122,29 +131,42 @@ pub(crate) fn changed<'a>(then: &'a BTreeMap<String, String>, now: &RunReport) -
     if changed.is_empty() { unused } else { changed }
 }
 
-/// Whether the file reads the environment, or a load logs in or keeps a value.
-fn has_secrets(scenario: &Scenario) -> bool {
-    let mut loads = scenario.loads.iter().filter_map(Load::http);
-    !scenario.variables().is_empty()
-        || loads.any(|http| !http.login.is_empty() || http.requests().any(|request| !request.keep.is_empty()))
+/// The calls as they may be stored, and the checksums that are left out of them.
+///
+/// A program may pass a secret on in pieces, or in any encoding, so bytes are left out, and not searched. A checksum covers those
+/// bytes, and would confirm a guess.
+fn without_secrets(calls: String, scenario: &Scenario) -> (String, Vec<u32>) {
+    // Nobody knows these values afterwards, so no path can be searched for them.
+    let keeps_values = (scenario.loads.iter().filter_map(Load::http))
+        .any(|http| !http.login.is_empty() || http.requests().any(|request| !request.keep.is_empty()));
+    if !keeps_values && scenario.variables().is_empty() {
+        return (calls, Vec::new());
+    }
+
+    let lines = calls.lines().map(|line| {
+        let (line, checksum) = line.rsplit_once(" #").unwrap_or((line, ""));
+        let shown = match line.split_once(" \"") {
+            Some((call, _)) if keeps_values || !takes_paths(call) => format!("{call} (hidden)\n"),
+            _ => format!("{line}\n"),
+        };
+        (shown, u32::from_str_radix(checksum, 16).unwrap_or_default())
+    });
+    lines.unzip()
 }
 
-/// Removes the quoted bytes and paths from each call. A program may pass a secret on in pieces, or in any encoding, so a search
-/// for its text would miss it.
-fn without_data(calls: &str) -> String {
-    let lines = calls.lines().map(|line| match line.split_once(" \"").zip(line.rsplit_once('"')) {
-        Some(((call, _), (_, digest))) => format!("{call} (hidden){}\n", digest.trim_start_matches('.')),
-        None => format!("{line}\n"),
-    });
-    lines.collect()
+fn takes_paths(line: &str) -> bool {
+    let name = line.split('(').next().and_then(|start| start.rsplit(' ').next()).unwrap_or_default();
+    CALLS_WITH_PATHS.iter().any(|stem| name.contains(stem))
 }
 
 fn calls(artifacts: Option<&Artifacts>) -> &str {
     artifacts.and_then(|artifacts| artifacts.files.get(CALLS)).map_or("", String::as_str)
 }
 
-fn first_difference(one: &str, other: &str) -> Option<String> {
-    let [one, other] = [one, other].map(|calls| calls.lines().chain(["no further call"]));
-    let (line, (one, other)) = (1..).zip(one.zip(other)).find(|(_, (one, other))| one != other)?;
+fn first_difference(calls: [&str; 2], checksums: [&[u32]; 2]) -> Option<String> {
+    let [one, other] = calls.map(|calls| calls.lines().chain(["no further call"]));
+    let differs = |index: usize| checksums[0].get(index) != checksums[1].get(index);
+    let (line, (one, other)) =
+        (1..).zip(one.zip(other)).find(|(line, (one, other))| one != other || differs(line - 1))?;
     Some(format!("the runs part at line {line} of {CALLS}\nfirst:  {}\nsecond: {}", one.trim(), other.trim()))
 }

@@ -1,57 +1,103 @@
 //! Removes the values of a file's `{{env.NAME}}` from the result of a run.
 //!
-//! Every report and stored file is made from that result, and the verdict has been reached before. So no writer has to know about
-//! secrets, and none changes a verdict. Texts are searched. Raw bytes may hold a value in any form, so they are left out.
+//! Every report and stored file is made from that result, so no writer has to know about secrets. This comes after the verdict,
+//! and a finding keeps its real texts in memory, for comparisons with other runs.
+//!
+//! Only the fields that can hold text from outside are searched, and in a file only the places that can. Raw bytes may hold a value
+//! in any form, so they are left out.
 
 use std::collections::BTreeMap;
 use std::mem::take;
 
-use regatta_scenario::Secrets;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use regatta_node::history::{Event, EventKind, line_time};
+use regatta_scenario::document::evidence::{CheckResult, Evidence};
+use regatta_scenario::document::{Failures, Finding};
+use regatta_scenario::secrets::Secrets;
+use serde_json::Value;
 
+use super::programs::CALLS;
 use super::verdict::{Artifacts, RunReport};
 
 const LEFT_OUT: &str = "the file reads the environment, so the run's folder has no bytes of packets or system calls, \
                         no disks, and no values of entities";
+/// What ends the harness's part of the first line of a finding's values.
+const AFTER_TIME: &str = " s into the run";
+const LOG_LEVELS: [&str; 5] = ["TRACE ", "DEBUG ", "INFO ", "WARN ", "ERROR "];
 
-/// Does nothing for a file that reads no variable, or for a result that has been through this.
-pub(super) fn remove(report: &mut RunReport) {
+/// Does nothing for a file that reads no variable.
+pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
     if report.scenario.variables().is_empty() {
         return;
     }
-    let secrets = Secrets::of(&report.scenario);
 
-    hide_each(&secrets, &mut report.findings);
-    hide_each(&secrets, &mut report.exits);
-    hide_each(&secrets, &mut report.waits);
-    hide_each(&secrets, &mut report.figures);
-    hide_each(&secrets, &mut report.evidence);
-    hide_each(&secrets, [&mut report.timeline]);
-    hide_each(&secrets, [&mut report.warnings, &mut report.notes, &mut report.escapes]);
+    report.findings.iter_mut().for_each(|finding| hide_in_finding(secrets, finding));
+    for sentence in report.warnings.iter_mut().chain(&mut report.notes).chain(&mut report.escapes) {
+        *sentence = secrets.hidden_in_sentence(sentence);
+    }
+    for exit in &mut report.exits {
+        exit.process = name(secrets, &exit.process);
+        exit.reason = secrets.hidden_in_sentence(&exit.reason);
+    }
+    for wait in &mut report.waits {
+        wait.process = name(secrets, &wait.process);
+        wait.waits_for = name(secrets, &wait.waits_for);
+    }
+    for (_, figures) in &mut report.figures {
+        figures.log = Failures::reworded(&figures.log, |kind| secrets.hidden_in_sentence(kind));
+    }
+    report.evidence.iter_mut().for_each(|evidence| hide_in_evidence(secrets, evidence));
 
     if let Some(artifacts) = &mut report.artifacts {
-        hide_in_texts(&secrets, artifacts);
+        hide_in_artifacts(secrets, artifacts);
         leave_out_bytes(artifacts);
-        if report.notes.iter().all(|note| note != LEFT_OUT) {
-            report.notes.push(LEFT_OUT.to_owned());
-        }
+        report.notes.push(LEFT_OUT.to_owned());
     }
 }
 
-fn hide_in_texts(secrets: &Secrets, artifacts: &mut Artifacts) {
-    let Artifacts { events, logs, files, threads, registries, dependencies, written, disks, .. } = artifacts;
-    hide_each(secrets, events);
-    hide_each(secrets, registries);
-    for text in logs.values_mut().chain(files.values_mut()).chain(&mut disks.losses).chain([threads]) {
-        secrets.hide(text);
+fn hide_in_finding(secrets: &Secrets, finding: &mut Finding) {
+    let values = finding.values.as_deref().map(|values| {
+        let own_end = values.lines().next().and_then(|line| line.find(AFTER_TIME));
+        let (own, rest) = values.split_at(own_end.map_or(0, |at| at + AFTER_TIME.len()));
+        secrets.hidden_in_sentence(own) + &secrets.hidden(rest)
+    });
+    finding.show_as(secrets.hidden_in_sentence(&finding.message), values);
+}
+
+fn hide_in_evidence(secrets: &Secrets, evidence: &mut Evidence) {
+    let reasons = evidence.checks.iter_mut().filter_map(|check| match &mut check.result {
+        CheckResult::Unjudged { reason, .. } => Some(reason),
+        _ => None,
+    });
+    for sentence in reasons.chain(evidence.tolerated_steps.iter_mut().map(|step| &mut step.error)) {
+        *sentence = secrets.hidden_in_sentence(sentence);
+    }
+    evidence.clients.iter_mut().for_each(|client| hide_in_keys(secrets, &mut client.operations));
+    evidence.faults.iter_mut().for_each(|fault| hide_in_keys(secrets, &mut fault.operations_during));
+}
+
+fn hide_in_artifacts(secrets: &Secrets, artifacts: &mut Artifacts) {
+    let Artifacts { events, labels, logs, files, threads, registries, dependencies, written, disks, .. } =
+        artifacts;
+    events.iter_mut().for_each(|event| hide_in_event(secrets, event));
+    for log in logs.values_mut() {
+        *log = hidden_in_lines(secrets, log, start_of_logged_text);
+    }
+    for (file, text) in files {
+        *text = hidden_in_file(secrets, file, text);
+    }
+    for loss in &mut disks.losses {
+        *loss = secrets.hidden_in_sentence(loss);
+    }
+    for (global, _) in registries.iter_mut().flat_map(|(_, names)| names) {
+        *global = secrets.hidden(global);
     }
 
-    let mut named = Vec::from_iter(take(dependencies));
-    hide_each(secrets, &mut named);
-    *dependencies = BTreeMap::from_iter(named);
+    for text in labels.values_mut().chain(dependencies.values_mut()).chain([threads]) {
+        *text = name(secrets, text);
+    }
+    hide_in_keys(secrets, dependencies);
     // `explore` would aim at such a file, and write its name into a scenario.
-    written.retain(|name| !secrets.hide(&mut name.clone()));
+    written.retain(|file| name(secrets, file) == *file);
 }
 
 /// The system calls come without their bytes: see [`programs`](super::programs).
@@ -63,18 +109,115 @@ fn leave_out_bytes(artifacts: &mut Artifacts) {
     take(&mut artifacts.entities);
 }
 
-/// Searches all texts of each value, so that a new field needs no line here.
-fn hide_each<'a, T: Serialize + DeserializeOwned + 'a>(
-    secrets: &Secrets,
-    values: impl IntoIterator<Item = &'a mut T>,
-) {
-    for value in values {
-        let mut json = serde_json::to_value(&*value).expect("a result passes between processes as JSON");
-        // It cannot be read back only if the secret is the name of a variant, such as `fail`. Such a word hides nothing.
-        if secrets.hide_in_json(&mut json)
-            && let Ok(hidden) = serde_json::from_value(json)
-        {
-            *value = hidden;
+fn hide_in_event(secrets: &Secrets, event: &mut Event) {
+    match &mut event.kind {
+        EventKind::Name { name: text, .. } | EventKind::TaskPanicked { message: text, .. } => {
+            *text = secrets.hidden(text);
         }
+        EventKind::Notified { reason: text, .. } => *text = secrets.hidden_in_sentence(text),
+        EventKind::Exited { label, reason: text, .. } => {
+            *label = name(secrets, label);
+            *text = secrets.hidden_in_sentence(text);
+        }
+        EventKind::Recorded { kind, value, .. } => {
+            *kind = name(secrets, kind);
+            hide_in_json(secrets, value);
+        }
+        _ => {}
     }
+}
+
+fn hide_in_json(secrets: &Secrets, value: &mut Value) {
+    match value {
+        Value::String(text) => *text = secrets.hidden(text),
+        Value::Number(number) => {
+            let digits = number.to_string();
+            let hidden = name(secrets, &digits);
+            if hidden != digits {
+                *value = hidden.into();
+            }
+        }
+        Value::Array(all) => all.iter_mut().for_each(|it| hide_in_json(secrets, it)),
+        Value::Object(all) => {
+            all.values_mut().for_each(|it| hide_in_json(secrets, it));
+            *all = take(all).into_iter().map(|(key, it)| (name(secrets, &key), it)).collect();
+        }
+        Value::Null | Value::Bool(_) => {}
+    }
+}
+
+/// A file of an unknown kind counts as text from outside.
+fn hidden_in_file(secrets: &Secrets, file: &str, text: &str) -> String {
+    match file.rsplit_once('.') {
+        _ if file == CALLS => hidden_in_lines(secrets, text, |line| line.find('"').unwrap_or(line.len())),
+        Some((_, "edn")) => hidden_in_history(secrets, text),
+        Some((_, "svg")) => secrets.hidden_except(text, |at| {
+            let tag = &text[text[..at].rfind('<').unwrap_or(0)..at];
+            !tag.contains('>') || tag.starts_with("<style")
+        }),
+        _ => secrets.hidden(text),
+    }
+}
+
+/// `own_length` says how many bytes at the start of a line are the harness's.
+fn hidden_in_lines(secrets: &Secrets, text: &str, own_length: fn(&str) -> usize) -> String {
+    secrets.hidden_except(text, |at| {
+        let start = text[..at].rfind('\n').map_or(0, |end| end + 1);
+        at - start < own_length(text[start..].lines().next().unwrap_or_default())
+    })
+}
+
+/// A line of a log begins with its time, and may then have a level.
+fn start_of_logged_text(line: &str) -> usize {
+    let rest = line_time(line).map_or(line, |(_, rest)| rest.trim_start());
+    line.len() - LOG_LEVELS.iter().find_map(|level| rest.strip_prefix(level)).unwrap_or(rest).len()
+}
+
+/// The history stays one that `regatta linear` reads. That needs its keywords and short numbers, and a placeholder only in a string.
+fn hidden_in_history(secrets: &Secrets, mut text: &str) -> String {
+    let is_delimiter = |it: char| it.is_whitespace() || ",\"[]{}()".contains(it);
+    let mut hidden = String::with_capacity(text.len());
+    while let Some(first) = text.chars().next() {
+        let length = match first {
+            '"' => length_of_string(text),
+            _ => text.find(is_delimiter).unwrap_or(text.len()).max(first.len_utf8()),
+        };
+        let (token, rest) = text.split_at(length);
+        if let Some(content) = token.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+            hidden += &quoted_if_changed(token, content, &secrets.hidden(content));
+        } else {
+            hidden += &quoted_if_changed(token, token, &name(secrets, token));
+        }
+        text = rest;
+    }
+    hidden
+}
+
+/// A placeholder may have taken half of an escape, so the remaining backslashes are escaped again.
+fn quoted_if_changed(token: &str, content: &str, hidden: &str) -> String {
+    if hidden == content {
+        return token.to_owned();
+    }
+    let quoted = format!("\"{hidden}\"");
+    if serde_json::from_str::<String>(&quoted).is_ok() { quoted } else { Value::from(hidden).to_string() }
+}
+
+/// With both its quotes.
+fn length_of_string(text: &str) -> usize {
+    let mut is_escaped = true;
+    let end = text.bytes().position(|byte| {
+        let is_end = byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_end
+    });
+    end.map_or(text.len(), |end| end + 1)
+}
+
+fn hide_in_keys<T>(secrets: &Secrets, map: &mut BTreeMap<String, T>) {
+    *map = take(map).into_iter().map(|(key, value)| (name(secrets, &key), value)).collect();
+}
+
+/// A name that code has chosen. A plain word in it is no value.
+fn name(secrets: &Secrets, text: &str) -> String {
+    secrets.hidden_except(text, |_| true)
 }

@@ -16,6 +16,7 @@ use regatta_os::files::Files;
 use regatta_os::{platform, system};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
+use regatta_scenario::secrets::Secrets;
 use regatta_scenario::{Scenario, World};
 
 use super::observe::snapshot;
@@ -33,6 +34,14 @@ use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 /// cannot be ended, and is left until the program ends.
 #[must_use]
 pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
+    let secrets = Secrets::of(&scenario);
+    let mut report = run_with_secrets(scenario, world, options);
+    secrets::remove(&mut report, &secrets);
+    report
+}
+
+/// The result is not fit to be shown. The process of a simulation hands it to its parent, which compares the real findings.
+pub(super) fn run_with_secrets(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
     let begun = Instant::now();
     platform::allow_many_files();
 
@@ -97,8 +106,6 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     for message in missing {
         report.add(Outcome::Unsupported, "world", message);
     }
-    // This comes first, so that the signature of a bug has no secret either.
-    secrets::remove(&mut report);
     super::bugs::sort_out(&mut report, &options.behaviours);
     report.judge();
     report.duration = begun.elapsed();

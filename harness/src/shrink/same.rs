@@ -59,7 +59,7 @@ pub(super) fn recovery_steps(finding: &Finding, scenario: &Scenario) -> Vec<usiz
         Some(Rule::Always(_) | Rule::Never(_)) => true,
         // A checker of rules knows the faults.
         Some(Rule::History(checker)) => {
-            !finding.message.starts_with(VIOLATES)
+            !finding.real().message.starts_with(VIOLATES)
                 || ["order", "delivery", "linearizable"].contains(&&**checker)
         }
         Some(_) => false,

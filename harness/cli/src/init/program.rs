@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 use regatta_harness::cli::Terminal;
 use regatta_scenario::Vocabulary;
+use regatta_scenario::secrets::{names_credential, passwords_in};
 use regatta_text::{exit, files, name_text};
 
 use super::changes::{self, Change};
@@ -42,6 +43,8 @@ struct Program {
     command: Vec<String>,
     env: Vec<(&'static str, String)>,
     warnings: Vec<String>,
+    /// The variables that stand for the credentials of the command line, in their order.
+    secrets: Vec<String>,
 }
 
 impl ProgramArgs {
@@ -65,15 +68,15 @@ impl ProgramArgs {
             writeln!(terminal.err, "warning: {warning}");
         }
         let place = super::place_of(&program.folder);
-        super::list_steps(
-            &[
-                format!(
-                    "Check `command` in that file. It starts in an empty folder, and must listen at 0.0.0.0:{port}."
-                ),
-                format!("Run `regatta run`{place}, and then `regatta explore`, which adds faults."),
-            ],
-            terminal,
-        );
+        let mut steps = vec![format!(
+            "Check `command` in that file. It starts in an empty folder, and must listen at 0.0.0.0:{port}."
+        )];
+        if !program.secrets.is_empty() {
+            let names = program.secrets.join(" and ");
+            steps.push(format!("The file holds no credential. Set {names} in the environment instead."));
+        }
+        steps.push(format!("Run `regatta run`{place}, and then `regatta explore`, which adds faults."));
+        super::list_steps(&steps, terminal);
         Some(exit::PASS)
     }
 
@@ -89,7 +92,9 @@ impl ProgramArgs {
         if program.folder.join(&file).symlink_metadata().is_ok() {
             return Err(format!("{} exists already; edit it, or move it away", name_text(&file)));
         }
-        let text = program.scenario(port, self.http.as_deref());
+        program.hide_credentials();
+        let http = self.http.as_deref().map(|path| program.without_passwords(path));
+        let text = program.scenario(port, http.as_deref());
         regatta_scenario::load_str(&file, &text, &Vocabulary::default()).map_err(|mistakes| {
             format!("these arguments give no valid scenario\n\n{}\n", mistakes.render(false))
         })?;
@@ -162,6 +167,38 @@ impl Program {
             program.env.push(("PYTHONPATH", in_project("")));
         }
         Ok(Self { folder: here, ..program })
+    }
+
+    /// The file is checked in, and copied into the folder of each run.
+    fn hide_credentials(&mut self) {
+        let words = self.command.clone();
+        for (index, (option, word)) in (1..).zip(words.iter().zip(&words[1..])) {
+            let is_credential = option.starts_with('-')
+                && !option.contains('=')
+                && names_credential(option)
+                && !word.starts_with('-')
+                && !word.contains("{{");
+            self.command[index] =
+                if is_credential { self.new_secret() } else { self.without_passwords(word) };
+        }
+    }
+
+    fn without_passwords(&mut self, text: &str) -> String {
+        let mut hidden = String::new();
+        let mut done = 0;
+        for span in passwords_in(text).into_iter().filter(|span| !text[span.clone()].contains("{{")) {
+            hidden.extend([&text[done..span.start], &self.new_secret()]);
+            done = span.end;
+        }
+        hidden + &text[done..]
+    }
+
+    /// Returns the placeholder of a new variable.
+    fn new_secret(&mut self) -> String {
+        let name = format!("SECRET_{}", self.secrets.len() + 1);
+        let placeholder = format!("{{{{env.{name}}}}}");
+        self.secrets.push(name);
+        placeholder
     }
 
     fn scenario(&self, port: NonZeroU16, http: Option<&str>) -> String {

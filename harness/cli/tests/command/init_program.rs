@@ -54,6 +54,17 @@ fn a_command_finds_the_code_of_the_project_but_not_its_data() {
 }
 
 #[test]
+fn credentials_of_the_command_line_become_variables() {
+    let folder = Folder::new();
+    let line = "init --port 80 --http /?token=s3cret -- serve --requirepass s3cret --api-key=s3cret db://ann:s3cret@db";
+    assert!(regatta(&folder, line, 0).contains("Set SECRET_1 and SECRET_2 and SECRET_3 and SECRET_4"));
+
+    let text = read(&folder, "scenarios/serve/recovers.toml");
+    let words = r#""--requirepass", "{{env.SECRET_1}}", "--api-key={{env.SECRET_2}}", "db://ann:{{env.SECRET_3}}@db""#;
+    assert!(text.contains(words) && !text.contains("s3cret"), "{text}");
+}
+
+#[test]
 fn a_wrong_command_line_writes_nothing() {
     let folder = Folder::new();
     folder.write("Cargo.toml", PACKAGE);

@@ -83,3 +83,40 @@ fn a_value_from_the_environment_is_in_no_report_or_stored_file_and_the_run_repla
         }
     }
 }
+
+/// Runs the command with one variable, and returns its exit code and its output.
+fn with_variable(folder: &Folder, arguments: &str, mode: &str) -> (Option<i32>, String) {
+    let output = folder.command().args(arguments.split(' ')).env("MODE", mode).env("TOKEN", TOKEN).output();
+    let output = output.expect("it runs");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+#[test]
+#[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
+fn a_value_that_is_a_word_of_the_harness_changes_no_verdict_and_no_word() {
+    let folder = Folder::new();
+    let scenario = r#"
+        about = "x"
+        worlds = ["sim"]
+        node = [{ name = "web" }]
+        process = [{ on = "web", env = { A = "{{env.MODE}}" }, command = ["sh", "-c", "echo Error: {{env.TOKEN}}; exit 3"] }]
+        step = [{ sleep = "1s" }]
+    "#;
+    folder.write("it.toml", scenario);
+    let explore = "explore it.toml --seeds=1..2 --no-shrink";
+    let (_, printed) = with_variable(&folder, explore, "harmless-1");
+    let known = printed.lines().find_map(|line| line.find("known.").map(|at| &line[at..]));
+    folder.write("known.toml", format!("{}\n{scenario}", known.unwrap_or_else(|| panic!("{printed}"))));
+
+    for mode in ["fail", "service", "ended", "status", "into"] {
+        let (code, printed) = with_variable(&folder, "run it.toml --json=out.json", mode);
+        assert!(
+            code == Some(1) && printed.contains("a service has ended with an error"),
+            "{mode}: {printed}"
+        );
+        assert!(!(printed + &all_text(folder.path())).contains("s3cret"), "{mode}");
+
+        let (_, printed) = with_variable(&folder, &explore.replace("it.toml", "known.toml"), mode);
+        assert!(printed.contains("known bug") && !printed.contains("known.\""), "{mode}: {printed}");
+    }
+}

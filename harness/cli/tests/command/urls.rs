@@ -176,24 +176,25 @@ fn credentials_on_the_command_line_reach_the_server_and_no_report_or_stored_file
     let (url, lines) = server();
     let folder = Folder::new();
     let bench = |query: &str, options: &[&str]| {
-        let url = format!("{url}/?key={query}");
-        let given =
-            ["--header", "Authorization: Bearer s3cret", "--header=Cookie: a=s3cret", "--body", "s3cret\n"];
+        let url = format!("{url}/hooks/path-s3cret?key={query}");
+        // The token is renewed with the query, and that makes no other load.
+        let login = format!("Authorization: Bearer {query}");
+        let given = ["--header", &login, "--header=Cookie: a=s3cret", "--body", "s3cret\n"];
         let quick = ["--rounds=1", "--duration=200ms", "--saturation", "--connections=1"];
         let ended = folder.regatta([&["bench", &url][..], &given, &quick, options].concat());
 
         let seen: String = lines.try_iter().collect();
-        let sent = ["Authorization: Bearer s3cret", "Cookie: a=s3cret", &format!("/?key={query}")];
+        let sent = [&login, "Cookie: a=s3cret", &format!("/hooks/path-s3cret?key={query}")];
         assert!(sent.iter().all(|part| seen.contains(part)), "{seen}");
         let written = format!("{}{}", ended.text, all_text(folder.path()));
-        assert!(!written.contains("s3cret") && written.contains("Cookie: (hidden-"), "{written}");
+        assert!(!written.contains("s3cret") && written.contains("/hooks/(hidden-"), "{written}");
         ended
     };
 
     bench("s3cret", &["--save=before"]);
     let compared = bench("other-s3cret", &["--baseline=before"]).text;
     assert!(compared.contains("`http.url` was") && !compared.contains("headers"), "{compared}");
-    assert_ends(&bench("s3cret", &["--check=status == 201"]), 2, "a body is wrong");
+    assert_ends(&bench("s3cret", &["--check=text == 'a \\' s3cret'"]), 2, "a body is wrong");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use regatta::ExitReason;
 use regatta::actor::AbnormalExit;
 use regatta_os::system::start::{has_crashed, is_killed};
+use regatta_scenario::secrets::cut;
 
 use super::setup::HARNESS_LABEL;
 use super::shared::{SharedState, reason_text};
@@ -38,11 +39,11 @@ impl SharedState {
         if label.starts_with(HARNESS_LABEL) || is_kill && is_expected() || has_crashed() || is_killed() {
             return;
         }
-        let mut reason = reason_text(&exit.reason);
+        let reason = reason_text(&exit.reason);
         if let Some(place) = reason.strip_prefix("panic: ").and_then(take_place) {
             self.recorder.locate_panic(exit.pid, place);
         }
-        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+        let reason = cut(&reason, REASON_BYTES_MAX);
         tracing::warn!(process = label, pid = %exit.pid, reason, "a process ended abnormally");
         let kind = EventKind::Exited { node: node.to_owned(), process: exit.pid, label, reason };
         self.add_event(Event { at_ns: self.recorder.now_ns(), kind });

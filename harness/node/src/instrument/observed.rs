@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::document::{Finding, Outcome, Unhidden};
 use serde::{Deserialize, Serialize};
 
 use super::arguments::ArgumentReads;
@@ -89,6 +89,7 @@ impl Violation {
             what: format!("always on: {}", self.name),
             message: format!("{what} at {place}"),
             values: Some(format!("first{on} {seconds:.3} s into the run{colon}{}", self.details)),
+            unhidden: Unhidden::default(),
         }
     }
 }

@@ -14,6 +14,7 @@ use regatta::instrument::{Observer, Site, set_observer};
 use regatta_os::system::start::has_crashed;
 use regatta_os::system::{SocketUse, threads};
 use regatta_scenario::random::Random;
+use regatta_scenario::secrets::cut;
 
 use super::observed::{ENTITY_PANICS, Observed, Violation};
 use super::{hook, panics};
@@ -123,8 +124,7 @@ impl Observer for ThreadObserver {
         }
 
         // Without the lock: formatting runs the user's code.
-        let mut details = details.to_string();
-        details.truncate(details.floor_char_boundary(DETAILS_BYTES_MAX));
+        let details = cut(&details.to_string(), DETAILS_BYTES_MAX);
         tracing::error!(target: "always", "violated: {name}");
         self.recorder.entities.record_in_handler(self.recorder.now_ns(), What::Violated(name.to_owned()));
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
 use regatta_os::system;
+use regatta_scenario::secrets::cut;
 
 use crate::history::{Event, EventKind, Recorder, current_node};
 
@@ -41,7 +42,7 @@ impl Panic {
         let message = info.payload_as_str().unwrap_or_default();
         Self {
             place: info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default(),
-            message: message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned(),
+            message: cut(message, MESSAGE_BYTES_MAX),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta_linear::jepsen::{Kind, Log};
 use regatta_scenario::model::JEPSEN;
+use regatta_scenario::secrets::cut;
 use serde_json::json;
 
 use crate::behaviour::Setup;
@@ -17,7 +18,7 @@ use crate::history::{ClientEvent, Event, EventKind, OPERATIONS_OF, SERVICE_FAILE
 /// The longest line.
 const LINE_BYTES_MAX: usize = 256 << 10;
 /// How much of a wrong line a message shows.
-const SHOWN_CHARS: usize = 200;
+const SHOWN_BYTES: usize = 200;
 
 /// The operations of one start of a client.
 pub(super) struct PrintedHistory {
@@ -111,7 +112,7 @@ fn entry_of(line: &str) -> Result<Option<(i64, Kind)>, String> {
         return Ok(None);
     }
     let wrong = |why: &str| {
-        let shown: String = line.chars().take(SHOWN_CHARS).collect();
+        let shown = cut(line, SHOWN_BYTES);
         format!(
             "has printed {shown:?}: {why}\nprint one operation a line, and other text to the standard error"
         )

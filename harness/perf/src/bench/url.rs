@@ -116,6 +116,7 @@ impl UrlLoad {
         Self {
             header: self.header.iter().map(|text| credentials::header(text)).collect(),
             body: self.body.as_deref().map(credentials::value),
+            check: self.check.as_deref().map(credentials::condition),
             ..self.clone()
         }
     }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::hindrances;
+
 /// The lost requests of a load, counted by their kind, such as `status 503` or `timeout`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Failures(BTreeMap<String, u64>);
@@ -12,6 +14,21 @@ impl Failures {
     #[must_use]
     pub fn read(log: &str) -> Self {
         Self::read_lines(log, LINE)
+    }
+
+    /// An interval log in which each kind has another wording.
+    #[must_use]
+    pub fn reworded(log: &str, change: impl Fn(&str) -> String) -> String {
+        let lines = log.split_inclusive('\n').map(|line| {
+            match line
+                .split_once(',')
+                .filter(|(start, _)| start.starts_with(LINE) || start.starts_with(hindrances::LINE))
+            {
+                Some((start, kind)) => format!("{start},{}", change(kind)),
+                None => line.to_owned(),
+            }
+        });
+        lines.collect()
     }
 
     pub(super) fn read_lines(log: &str, prefix: &str) -> Self {
@@ -37,8 +54,14 @@ impl Failures {
         if count == 0 {
             return;
         }
+        let is_cut = kind.chars().nth(CHARACTERS_MAX).is_some();
         let line = kind.chars().take(CHARACTERS_MAX).map(|it| if it.is_control() { ' ' } else { it });
         let mut kind: String = line.collect();
+        if is_cut {
+            // The search for secrets needs the mark.
+            kind.pop();
+            kind.push('…');
+        }
         if self.0.len() >= KINDS_MAX && !self.0.contains_key(&kind) {
             OTHER.clone_into(&mut kind);
         }

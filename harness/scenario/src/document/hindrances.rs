@@ -42,4 +42,4 @@ impl Hindrances {
     }
 }
 
-const LINE: &str = "#Hindered=";
+pub(super) const LINE: &str = "#Hindered=";

@@ -33,7 +33,7 @@ pub use figures_json::FiguresJson;
 pub use hindrances::Hindrances;
 pub use machine::{Machine, RUSTC, revision};
 pub use margin::{MARGINS, interval_ends};
-pub use outcome::{Finding, Outcome};
+pub use outcome::{Finding, Outcome, Unhidden};
 pub use processes::{ProcessExit, ProcessWait};
 pub use request_times::RequestTimes;
 pub use response_times::{

@@ -1,5 +1,8 @@
 //! The outcome of a run, and what went wrong in it.
 
+use std::fmt;
+use std::sync::Arc;
+
 use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
@@ -53,4 +56,31 @@ pub struct Finding {
     pub message: String,
     /// The values that explain it, on several lines.
     pub values: Option<String>,
+    /// What it said before secrets were hidden. That is never stored.
+    #[serde(skip)]
+    pub unhidden: Unhidden,
+}
+
+impl Finding {
+    /// The finding with its secrets. Use it to tell failures apart, and never show it.
+    #[must_use]
+    pub fn real(&self) -> &Self {
+        self.unhidden.0.as_deref().unwrap_or(self)
+    }
+
+    /// Replaces the texts by those that may be shown.
+    pub fn show_as(&mut self, message: String, values: Option<String>) {
+        let unhidden = Unhidden(Some(Arc::new(self.real().clone())));
+        *self = Self { message, values, unhidden, ..self.clone() };
+    }
+}
+
+/// Holds the [real](Finding::real) finding, and keeps it out of `Debug`.
+#[derive(Clone, Default)]
+pub struct Unhidden(Option<Arc<Finding>>);
+
+impl fmt::Debug for Unhidden {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }

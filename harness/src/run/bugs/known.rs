@@ -11,6 +11,7 @@ use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::known_line;
 use regatta_scenario::model::Rule;
+use regatta_scenario::secrets::Secrets;
 use regatta_text::name_text;
 
 use super::symptom::{Signature, Symptom, seconds_of};
@@ -31,8 +32,9 @@ const ECHOES: [&str; 9] = [
 ];
 
 /// The line of a scenario file that sets this failure aside, if it can be set aside.
-pub(crate) fn line_to_set_aside(finding: &Finding) -> Option<String> {
-    can_be_known(finding).then(|| known_line(&Signature::of(finding).to_string(), "TODO: say why"))
+pub(crate) fn line_to_set_aside(finding: &Finding, scenario: &Scenario) -> Option<String> {
+    let signature = || Signature::shown(finding, &Secrets::of(scenario));
+    can_be_known(finding).then(|| known_line(&signature().to_string(), "TODO: say why"))
 }
 
 /// If the run has met known bugs, notes them, and moves its new failures to the front. A second call changes nothing.
@@ -69,7 +71,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
         } else if finding.outcome == Outcome::Fail && run.is_consequence(finding) {
             let is_echo = Symptom::of(finding).ends_code();
             consequences.insert(if is_echo {
-                Signature::of(finding).to_string()
+                Signature::shown(finding, &Secrets::of(scenario)).to_string()
             } else {
                 finding.what.clone()
             });
@@ -92,9 +94,10 @@ fn can_be_known(finding: &Finding) -> bool {
         }
 }
 
-/// The key of `known` that lists a failure.
+/// The key of `known` that lists a failure: in its real words, whatever the variables are, or with a placeholder for a value.
 fn key_of(finding: &Finding, scenario: &Scenario) -> Option<String> {
-    Signature::keys(finding).into_iter().find(|key| can_be_known(finding) && scenario.known.contains_key(key))
+    let keys = [Secrets::default(), Secrets::of(scenario)].map(|secrets| Signature::keys(finding, &secrets));
+    keys.into_iter().flatten().find(|key| can_be_known(finding) && scenario.known.contains_key(key))
 }
 
 /// A run that has met a known bug.

@@ -7,10 +7,11 @@ use std::fmt;
 
 use regatta_node::history::{masked, panics};
 use regatta_scenario::document::Finding;
+use regatta_scenario::secrets::Secrets;
 use regatta_text::name_text;
 
 use super::place::Place;
-use super::wording::{first_words, last_words, thrown_in, with_causes, without_data, without_names};
+use super::wording::{first_words, last_line, thrown_in, with_causes, without_data, without_names};
 use crate::run::play::STANDSTILL;
 use crate::run::verdict::{DURING_PANIC, EXITED};
 
@@ -26,30 +27,41 @@ const CONTEXT: [&str; 2] = ["before that, ", "in this run, "];
 pub(crate) struct Signature(String);
 
 impl Signature {
+    /// For comparisons. It may have a secret.
     pub(crate) fn of(finding: &Finding) -> Self {
-        Self::with(finding, Place::in_source)
+        Self::shown(finding, &Secrets::default())
+    }
+
+    /// For reports and keys of `known`.
+    pub(super) fn shown(finding: &Finding, secrets: &Secrets) -> Self {
+        Self::with(finding, Place::in_source, secrets)
     }
 
     /// The keys of `known` that match a failure, the narrowest first. Some are written where the source of the service is missing.
-    pub(super) fn keys(finding: &Finding) -> Vec<String> {
+    pub(super) fn keys(finding: &Finding, secrets: &Secrets) -> Vec<String> {
         let locators: [fn(&str) -> Place; 2] = [Place::in_source, Place::numbered];
-        let mut keys = locators.map(|locate| Self::with(finding, locate).0).to_vec();
+        let mut keys = locators.map(|locate| Self::with(finding, locate, secrets).0).to_vec();
         match Symptom::of(finding) {
             Symptom::Panic { place: Some(place), .. } => {
                 keys.extend(locators.map(|locate| name_text(format!("panic in {}", locate(place).name))));
             }
             Symptom::Exit { status, output } => {
-                keys.push(name_text(format!("{}: {}", without_data(&status), last_words(&status, &output))));
+                let status_shown = without_data(&secrets.hidden_in_sentence(&status));
+                let words = without_data(&secrets.hidden(&last_line(&status, &output)));
+                keys.push(name_text(format!("{status_shown}: {words}")));
             }
             _ => {}
         }
         keys
     }
 
-    fn with(finding: &Finding, locate: fn(&str) -> Place) -> Self {
-        let Finding { what, message, .. } = finding;
+    /// Secrets are hidden only in the parts that the real finding has yielded, so that no value changes the kind of a failure.
+    fn with(finding: &Finding, locate: fn(&str) -> Place, secrets: &Secrets) -> Self {
+        let Finding { what, message, .. } = finding.real();
+        let printed = |text: &str| without_data(&secrets.hidden(text));
+        let sentence = |text: &str| secrets.hidden_in_sentence(text);
         let (subject, detail) = match Symptom::of(finding) {
-            Symptom::Panic { place: None, message } => ("panic".to_owned(), without_data(&message)),
+            Symptom::Panic { place: None, message } => ("panic".to_owned(), printed(&message)),
             Symptom::Panic { place: Some(place), message } => {
                 let place = locate(place);
                 // One `panic!` is one bug, whatever it fills in. But one `expect` can pass on different errors, after a colon.
@@ -57,12 +69,13 @@ impl Signature {
                     message.split_once(": ").filter(|(label, value)| !place.fills_in_key(label, value));
                 let error = parts.map_or("", |(_, error)| error);
                 let is_fixed = place.spells_out(&message) || message.starts_with("called `");
-                (format!("panic in {}", place.name), without_data(if is_fixed { error } else { &message }))
+                (format!("panic in {}", place.name), printed(if is_fixed { error } else { &message }))
             }
-            Symptom::Error(lines) => ("error".to_owned(), without_data(&lines.join(" "))),
+            Symptom::Error(lines) => ("error".to_owned(), printed(&lines.join(" "))),
             Symptom::Exit { status, output } => {
-                let place = thrown_in(&output).map(|place| format!(", in {place}")).unwrap_or_default();
-                (without_data(&status), last_words(&status, &output) + &place)
+                let place =
+                    thrown_in(&output, secrets).map(|place| format!(", in {place}")).unwrap_or_default();
+                (without_data(&sentence(&status)), printed(&last_line(&status, &output)) + &place)
             }
             Symptom::Assertion { place } => (what.clone(), locate(place).name),
             // A silent command has only its status, and a line such as `[audit] gap` has no first words.
@@ -70,19 +83,22 @@ impl Signature {
                 if message.starts_with(COMMAND_FAILS)
                     && (line == message || first_words(line).is_empty()) =>
             {
-                (what.clone(), without_data(line))
+                (what.clone(), if line == message { without_data(&sentence(line)) } else { printed(line) })
             }
-            Symptom::Violation(details) => (what.clone(), first_words(details)),
+            // A brace would end the first words.
+            Symptom::Violation(details) => {
+                (what.clone(), first_words(&secrets.hidden(details).replace("{{env.", "env.")))
+            }
             // The rest says in which step, and which of several processes is the busiest.
             Symptom::Standstill => (what.clone(), String::new()),
             Symptom::Other if what.starts_with("always on") => {
-                (what.clone(), masked(&without_names(message)))
+                (what.clone(), masked(&without_names(&sentence(message))))
             }
             // A command's output follows the first line.
             Symptom::Other if what.starts_with("step `run`") => {
-                (what.clone(), without_data(message.lines().next().unwrap_or_default()))
+                (what.clone(), without_data(&sentence(message.lines().next().unwrap_or_default())))
             }
-            Symptom::Other => (what.clone(), masked(message)),
+            Symptom::Other => (what.clone(), masked(&sentence(message))),
         };
         Self(name_text(if detail.is_empty() { subject } else { format!("{subject}: {detail}") }))
     }
@@ -120,8 +136,8 @@ pub(super) enum Symptom<'a> {
 
 impl<'a> Symptom<'a> {
     pub(super) fn of(finding: &'a Finding) -> Self {
-        let Finding { what, message, .. } = finding;
-        let values = finding.values.as_deref().unwrap_or_default();
+        let Finding { what, message, values, .. } = finding.real();
+        let values = values.as_deref().unwrap_or_default();
         let details = values.split_once(" s into the run: ").map_or("", |(_, details)| details);
 
         if what == STANDSTILL {
@@ -178,7 +194,7 @@ fn own_lines(text: &str) -> Vec<&str> {
 
 /// When a failure occurred, in seconds since the start of the run, if its finding says so.
 pub(super) fn seconds_of(finding: &Finding) -> Option<f64> {
-    let line = finding.values.as_ref()?.lines().next()?;
+    let line = finding.real().values.as_ref()?.lines().next()?;
     let of_check = line.split_once(" s into the run").and_then(|(before, _)| before.rsplit(' ').next());
     of_check.or_else(|| line.split_once(" panicked at ")?.1.split(' ').next())?.parse().ok()
 }
@@ -202,7 +218,7 @@ mod tests {
                 let values =
                     format!("on `n`, 1 s into the run: `app` has ended with exit status: 1\n{trace}");
                 let ended = finding(Outcome::Fail, EXITED, "a service has ended with an error");
-                Signature::keys(&Finding { values: Some(values), ..ended })
+                Signature::keys(&Finding { values: Some(values), ..ended }, &Secrets::default())
             };
             assert_eq!(keys("lease", "7"), keys("lease", "19"));
             assert_ne!(keys("lease", "7").first(), keys("stamp", "7").first());

@@ -2,6 +2,7 @@
 
 use regatta_node::history::{Tail, masked};
 use regatta_os::files::without_temporary_names;
+use regatta_scenario::secrets::Secrets;
 
 /// The characters of a message that tell bugs apart. Later ones tend to be a dump of data.
 const CHARS_MAX: usize = 200;
@@ -76,24 +77,29 @@ pub(super) fn without_names(text: &str) -> String {
     text.split('`').step_by(2).collect::<Vec<_>>().join("#")
 }
 
-/// The part of a program's output that most likely says why it has ended with this status.
+/// The [`last_line`] without its data.
 pub(super) fn last_words(status: &str, output: &[&str]) -> String {
+    without_data(&last_line(status, output))
+}
+
+/// The part of a program's output that most likely says why it has ended with this status.
+pub(super) fn last_line(status: &str, output: &[&str]) -> String {
     let complaint = Tail::reason(output);
     // A signal ends a program after any line, unless the program aborts by itself.
     let last_line = output.last().filter(|_| !status.contains("signal") || status.contains("SIGABRT"));
-    without_data(complaint.as_deref().or(last_line.copied()).unwrap_or_default())
+    complaint.as_deref().or(last_line.copied()).unwrap_or_default().to_owned()
 }
 
 /// Where the error in a program's output was thrown. Unrelated bugs share a message such as `AssertionError`.
-pub(super) fn thrown_in(output: &[&str]) -> Option<String> {
+pub(super) fn thrown_in(output: &[&str], secrets: &Secrets) -> Option<String> {
     let (frame, code) = Tail::frame(output)?.split_first()?;
     if let Some(frame) = frame.trim_start().strip_prefix("at ") {
-        return frame.split_once('(').map(|(function, _)| without_data(function));
+        return frame.split_once('(').map(|(function, _)| without_data(&secrets.hidden(function)));
     }
 
     let (_, function) = frame.rsplit_once(", in ")?;
     let code = code.first().map(|code| format!(", `{}`", code.trim())).unwrap_or_default();
-    Some(function.chars().chain(code.chars()).take(CHARS_MAX).collect())
+    Some(secrets.hidden(&format!("{function}{code}")).chars().take(CHARS_MAX).collect())
 }
 
 fn without_number(word: &str) -> String {
@@ -210,7 +216,7 @@ mod tests {
             (format!("SyntaxError: torn\n{node}    at orders (/a.js:1:1){callers}"), "orders"),
         ] {
             let tail: Tail = trace.lines().map(|line| (Duration::ZERO, line)).collect();
-            assert_eq!(thrown_in(&tail.excerpt()).as_deref(), Some(place), "{trace}");
+            assert_eq!(thrown_in(&tail.excerpt(), &Secrets::default()).as_deref(), Some(place), "{trace}");
         }
     }
 

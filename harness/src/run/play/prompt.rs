@@ -18,6 +18,7 @@ use regatta_scenario::condition::Condition;
 use regatta_scenario::diagnostic::suggestion;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
+use regatta_scenario::secrets::Secrets;
 use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, name_text, printable};
 use regatta_text::{copied, indented};
 use serde_json::json;
@@ -211,6 +212,8 @@ impl Prompt {
             session.find(Finding { line, ..found });
             false
         };
+        let secrets = Secrets::of(&session.scenario);
+        let say = |text: &str| say(&secrets.hidden(text));
         while let Some(line) = self.ask().await {
             match self.command(&line).await {
                 Ok(Next::Say(text)) => say(&text),

@@ -13,7 +13,7 @@ use regatta_node::history::{Event, EventKind};
 use regatta_node::load::RequestTotals;
 use regatta_node::observe::Points;
 use regatta_node::world::{NodeError, RunContext};
-use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
+use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit, Unhidden};
 use regatta_scenario::model::Target;
 use regatta_scenario::random::Random;
 use regatta_scenario::{Scenario, World};
@@ -254,7 +254,14 @@ impl Session {
 
 /// A finding that is not about a line of the file.
 pub(crate) fn finding(outcome: Outcome, what: impl Into<String>, message: impl Into<String>) -> Finding {
-    Finding { outcome, line: None, what: what.into(), message: message.into(), values: None }
+    Finding {
+        outcome,
+        line: None,
+        what: what.into(),
+        message: message.into(),
+        values: None,
+        unhidden: Unhidden::default(),
+    }
 }
 
 /// The number of the last step that had started by then, from 1, by the times at which steps started.

@@ -54,6 +54,8 @@ pub(crate) struct Artifacts {
     pub(crate) registries: Vec<(String, Vec<(String, String)>)>,
     /// What checkers add to the folder, by file name.
     pub(crate) files: BTreeMap<String, String>,
+    /// The checksum of each system call, if its file must not show them. They are never stored.
+    pub(crate) checksums_of_calls: Vec<u32>,
     /// The first files that nodes have written, as far as faults can be aimed at them.
     pub(crate) written: BTreeSet<String>,
     /// How many writes they have begun.

@@ -55,12 +55,12 @@ fn judge_panics(session: &Session, now: Duration) {
             && let Some(history) = collect_panics(session, &expectation.except, now)
             && let Some(violation) = history.events.first().and_then(|it| panics::violation(it, None))
         {
+            let what = format!("expectation `{}`", expectation.id);
+            let message = format!("the history breaks a rule: {}", violation.rule);
             session.find(Finding {
-                outcome: Outcome::Fail,
                 line: Some(expectation.line),
-                what: format!("expectation `{}`", expectation.id),
-                message: format!("the history breaks a rule: {}", violation.rule),
                 values: Some(violation.details),
+                ..finding(Outcome::Fail, what, message)
             });
         }
     }

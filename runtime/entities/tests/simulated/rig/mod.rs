@@ -104,7 +104,7 @@ impl Rig {
     pub(crate) fn builder<E: Entity>(&self, node: usize) -> EntitiesBuilder<E> {
         let setup = &self.setups[node];
         let builder = Entities::builder().shards(self.shards).extension(setup.clone()).direct_messages(true);
-        if self.has_store { builder.store(Arc::new(Way::of(setup))) } else { builder }
+        if self.has_store { builder.store(Arc::new(Way::of(setup))) } else { builder.in_memory() }
     }
 
     pub(crate) fn caller<E: Entity>(&self) -> Entities<E> {

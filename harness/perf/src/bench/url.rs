@@ -103,9 +103,15 @@ impl UrlLoad {
         let name = |file: &Path| format!("{server}/{}", file.file_stem().unwrap_or_default().display());
         // The folder of a round that fails has a copy of its file.
         let reports = format!("--report={}", folder.join("runs").display());
-        let measurement =
+        let mut measurement =
             measure_named(suite, &Plan { paths, ..plan.clone() }, &name, &[&reports], progress)?;
 
+        // A round that fails its check quotes it.
+        if let Some(check) = &self.check {
+            for failure in &mut measurement.benchmark.failures {
+                *failure = failure.replace(check.trim(), &credentials::condition(check.trim()));
+            }
+        }
         for (name, text) in self.without_credentials().scenarios(&credentials::url(url))? {
             std::fs::write(folder.join(name), text)?;
         }

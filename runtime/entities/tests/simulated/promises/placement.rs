@@ -86,9 +86,10 @@ pub(super) async fn refusals(mut rig: Rig) {
         let result = rig.builder::<Purse>(node).shards(shards).host(&rig.nodes[node]).await;
         same!(result.err(), Some(error), "`host` refuses wrong settings");
     }
-    for builder in
-        [Entities::<Purse>::builder().shards(stored), rig.builder(1).store(Arc::<Simulated>::default())]
-    {
+    for builder in [
+        Entities::<Purse>::builder().in_memory().shards(stored),
+        rig.builder(1).store(Arc::<Simulated>::default()),
+    ] {
         let result = builder.host(&rig.nodes[1]).await;
         let is_refused = matches!(&result, Err(HostError::Disagreement(text)) if text.contains("`n1` hosts"));
         always!(is_refused, "`host` refuses another store", "{result:?}");

@@ -16,6 +16,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Start your servers here.
 
     tracing::info!("{}", node.ready().await);
-    left.await;
+    left.await?;
     Ok(())
 }

@@ -29,12 +29,12 @@ use super::join::Joiners;
 use super::mailbox::{Envelope, Handled, Mailbox, MailboxLimits, Other, OverflowPolicy};
 use super::poll::ProcessTask;
 use super::received::Received;
-use super::relations::Relations;
+use super::relations::{Link, Relations};
 use super::runtime::Runtime;
 use super::scheduler::{Schedulers, WakeReason};
 use super::timers::Alarm;
 use super::trace::Slot;
-use super::typed_message::PendingMessage;
+use super::typed_message::{PendingMessage, Stop};
 use crate::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use crate::sync::{Mutex, MutexGuard};
 
@@ -411,6 +411,15 @@ impl ProcessCell {
         None
     }
 
+    /// Whether a link, a monitor or a `join` will tell anything of the end of the process.
+    pub(crate) fn is_observed(&self) -> bool {
+        let mut state = self.lock();
+        let is_related = state
+            .relations_if_any()
+            .is_some_and(|my| my.links.values().any(|link| *link == Link::Active) || !my.watchers.is_empty());
+        is_related || !state.joiners.is_empty()
+    }
+
     /// Removes the waker that [`join`](Self::join) has registered under `key`.
     pub(super) fn leave(&self, key: u64) {
         let waker = self.lock().joiners.remove(key);
@@ -458,7 +467,7 @@ impl State {
                 return self.stop(cell, ExitReason::custom(OVERFLOW));
             }
         }
-        self.mailbox.push_signal(signal);
+        self.mailbox.push_beyond_limits(Other::Signal(Box::new(signal)));
         self.observe(cell, Some(&cell.runtime.node_pid()));
         self.arrived(cell)
     }
@@ -469,6 +478,17 @@ impl State {
         relations.exit.get_or_insert(reason);
         cell.set(STOP);
         self.schedule(WakeReason::Other)
+    }
+
+    /// Makes a server end after the requests that it has, whatever the limits of its mailbox. It takes no new ones.
+    pub(crate) fn stop_in_order(&mut self, cell: &Arc<ProcessCell>, reason: ExitReason) -> Wakeup {
+        if matches!(self.phase, Phase::Ended(_)) || cell.has(TAKES_NO_REQUESTS) {
+            return Wakeup::None;
+        }
+        cell.set(TAKES_NO_REQUESTS);
+        self.mailbox.push_beyond_limits(Other::Typed(PendingMessage::new(Arc::new(Stop(reason)))));
+        self.observe(cell, None);
+        self.arrived(cell)
     }
 
     /// Registers the waker of a receive inside a sub-executor. Returns the waker that it replaces, to be dropped after
@@ -580,3 +600,7 @@ pub(crate) const WAS_REFUSED_A_NAME: u16 = 1 << 11;
 pub(crate) const RUNS_UNIQUE_SERVER: u16 = 1 << 12;
 /// The server's `init` has not returned yet.
 pub(crate) const IN_INIT: u16 = 1 << 13;
+/// The server's `init` has returned, so its parent and its node can stop it in order.
+pub(crate) const HAS_STARTED: u16 = 1 << 14;
+/// The process is a global server, or the child of a supervisor on another node. Its node stops it before it leaves.
+pub(crate) const ENDS_WITH_NODE: u16 = 1 << 15;

@@ -7,9 +7,10 @@ use regatta_proto::constants::drawn;
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
-use super::cell::{HELD, IS_SUPERVISOR, ProcessCell, RUNS_UNIQUE_SERVER, SUSPENDED};
+use super::cell::{HELD, IS_SERVER, IS_SUPERVISOR, ProcessCell, RUNS_UNIQUE_SERVER, SUSPENDED};
 use super::exit;
 use super::process::ProcessHandle;
+use super::roots::Roots;
 use super::runtime::Runtime;
 use crate::sync::atomic::Ordering;
 
@@ -25,7 +26,8 @@ pub struct RuntimeStats {
     pub dropped_unread: u64,
     /// Messages refused so far by full mailboxes. Their local senders got an error.
     pub refused_full: u64,
-    /// Messages dropped so far by the overflow policies of full mailboxes. Their senders were not told.
+    /// Messages dropped so far by the overflow policies of full mailboxes, whose senders were not told, and by
+    /// [`Runtime::try_send_group`] for slow nodes.
     pub dropped_overflow: u64,
     /// Messages so far to processes or names that did not exist. Their local senders got an error.
     pub refused_no_proc: u64,
@@ -152,10 +154,10 @@ impl Runtime {
 
     /// Ends all processes and tasks of the runtime, in this order:
     ///
-    /// 1. Each top-level supervisor gets an exit signal with [`ExitReason::Shutdown`], the latest first, and
-    ///    has ended before the next one gets it. Each stops its children in its own order.
+    /// 1. The top-level supervisors stop one after the other, the latest first. Each stops its children in its own order.
     /// 2. [Unique servers](crate::ClusterNode::run_unique_server) are stopped, and waited for during up to half of the
-    ///    remaining time. Then all remaining processes get the same signal.
+    ///    remaining time. Then all remaining processes get an exit signal with [`ExitReason::Shutdown`], at which a server
+    ///    runs `terminate`.
     /// 3. Processes that are still alive `grace` after the call are killed. If the supervisors took all of
     ///    that time, the others are killed without a signal.
     /// 4. Timers are dropped, and the runtime's own tasks and threads end. Blocking work is waited for.
@@ -173,14 +175,16 @@ impl Runtime {
         let begun = tokio::time::Instant::now();
         let asked = self.inner.table.len() as u64;
         let in_order = async {
-            for top in self.top_supervisors().into_iter().rev() {
-                exit::take_exit(&top, self.node_pid(), ExitReason::Shutdown);
-                ProcessHandle { cell: top }.join().await;
-            }
+            self.stop_roots(Roots::Supervisors).await;
             // A slow server must leave time for the others.
             let share = grace.saturating_sub(begun.elapsed()) / 2;
             let _late = tokio::time::timeout(share, self.stop_unique_servers()).await;
-            self.each(|cell| exit::take_exit(cell, self.node_pid(), ExitReason::Shutdown));
+            // Servers first, so that none ends through a link before it is asked.
+            for is_server in [true, false] {
+                let signal =
+                    |cell: &Arc<ProcessCell>| exit::take_exit(cell, self.node_pid(), ExitReason::Shutdown);
+                self.each(|cell| cell.has(IS_SERVER) == is_server && signal(cell));
+            }
             self.emptied().await;
         };
         let mut killed = 0;
@@ -215,7 +219,7 @@ impl Runtime {
         }
     }
 
-    /// Tells their candidates to exit, and waits for them. A signal to such a server itself would skip its `terminate`.
+    /// Tells their candidates to exit, and waits for them. Such a server may need other processes until its end.
     async fn stop_unique_servers(&self) {
         let mut candidates = Vec::new();
         self.inner.table.scan(|_, cell| cell.has(RUNS_UNIQUE_SERVER), &mut |cell| {

@@ -5,6 +5,7 @@
 //! - Any other process ends with the same reason, except that it ignores the normal exit of a linked process.
 //! - [`ExitReason::Killed`] that is sent to a process cannot be trapped. The processes linked to it then get
 //!   an exit with `Killed`, which they can trap.
+//! - Unlike in OTP, a server that its parent or its node shuts down stops in order, also if it does not trap exits.
 //! - A link's exit and a monitor's `Down` count only while the receiver has an entry for the link or monitor.
 //!   So each fires at most once, and nothing fires after an unlink or a demonitor.
 
@@ -15,7 +16,7 @@ use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 
 use super::abnormal_exit;
-use super::cell::{FinalState, ProcessCell, TRAPS_EXITS, Wakeup};
+use super::cell::{FinalState, HAS_STARTED, ProcessCell, State, TAKES_NO_REQUESTS, TRAPS_EXITS, Wakeup};
 use super::received::Received;
 use super::relations::{Link, Relations};
 use super::runtime::Runtime;
@@ -27,9 +28,14 @@ pub(crate) fn take_link_exit(cell: &Arc<ProcessCell>, from: Pid, reason: ExitRea
     let entry = state.relations_if_any().and_then(|relations| relations.links.remove(&from));
     let entry = if planted!(UnlinkRace) { entry.map(|_| Link::Active) } else { entry };
     let wakeup = match entry {
+        Some(Link::Active) if is_stop_request(cell, &mut state, from, &reason) => {
+            take_stop_request(cell, &mut state, from, reason)
+        }
         Some(Link::Active) if cell.has(TRAPS_EXITS) => {
             state.push_signal(cell, Received::Exit { from, reason })
         }
+        // Servers that shut down together must not cut each other's `terminate` short.
+        Some(Link::Active) if reason == ExitReason::Shutdown && cell.has(TAKES_NO_REQUESTS) => Wakeup::None,
         Some(Link::Active) if reason != ExitReason::Normal => state.stop(cell, reason),
         // A normal exit, or the link was removed.
         _ => Wakeup::None,
@@ -44,6 +50,9 @@ pub(crate) fn take_exit(cell: &Arc<ProcessCell>, from: Pid, reason: ExitReason) 
     let alive = state.relations().is_ok();
     let wakeup = match reason {
         ExitReason::Killed => state.stop(cell, ExitReason::Killed),
+        reason if is_stop_request(cell, &mut state, from, &reason) => {
+            take_stop_request(cell, &mut state, from, reason)
+        }
         reason if cell.has(TRAPS_EXITS) => state.push_signal(cell, Received::Exit { from, reason }),
         ExitReason::Normal if from != cell.pid() => Wakeup::None,
         reason => state.stop(cell, reason),
@@ -51,6 +60,26 @@ pub(crate) fn take_exit(cell: &Arc<ProcessCell>, from: Pid, reason: ExitReason) 
     drop(state);
     wakeup.run();
     alive
+}
+
+/// Whether the process is a server, and its node or its parent shuts it down, or its parent is lost.
+fn is_stop_request(cell: &ProcessCell, state: &mut State, from: Pid, reason: &ExitReason) -> bool {
+    if !cell.has(HAS_STARTED) || !matches!(reason, ExitReason::Shutdown | ExitReason::NoConnection) {
+        return false;
+    }
+    let is_local_parent = cell.runtime().is_here(from) && from.serial() == cell.meta.parent;
+    from.serial() == 0
+        || is_local_parent
+        || state.relations_if_any().is_some_and(|my| my.parent == Some(from))
+}
+
+fn take_stop_request(cell: &Arc<ProcessCell>, state: &mut State, from: Pid, reason: ExitReason) -> Wakeup {
+    if !cell.has(TRAPS_EXITS) {
+        return state.stop_in_order(cell, reason);
+    }
+    // A handler that traps exits may be waiting for this signal.
+    cell.set(TAKES_NO_REQUESTS);
+    state.push_signal(cell, Received::Exit { from, reason })
 }
 
 /// Ends the process, whether it traps exits or not. Returns whether it was alive.

@@ -14,6 +14,7 @@ use super::error::SendError;
 use super::received::Received;
 use super::runtime::Runtime;
 use super::send_budget;
+use crate::sync::atomic::Ordering;
 
 #[doc(hidden)]
 pub use crate::compat::actor_groups::*;
@@ -37,7 +38,8 @@ pub struct GroupSendReport {
     pub processes: usize,
     /// Other nodes that it is on its way to. Each delivers it to its own members.
     pub nodes: usize,
-    /// Local processes whose mailbox refused it, and nodes that it could not be sent to.
+    /// Local processes whose mailbox refused it, nodes that it could not be sent to, and members of the cluster that
+    /// this node is still dialling to learn their groups.
     pub failed: usize,
 }
 
@@ -157,35 +159,75 @@ impl Runtime {
         payload: Bytes,
     ) -> GroupSendReport {
         send_budget::spend(payload.len()).await;
-        let mut report = GroupSendReport::default();
-        let Some(name) = group else { return report };
-        let (serials, mut nodes) = self.inner.groups.receivers(name.as_str(), self.incarnation());
+        let Some(name) = group else { return GroupSendReport::default() };
+        let (mut report, nodes) = self.send_to_local_members(&name, &payload);
+
+        let mut busy = self.send_to_nodes(from, &name, &payload, nodes, &mut report);
+        while let Some(remote) = self.remote().filter(|_| !busy.is_empty()) {
+            for node in &busy {
+                remote.ready_for(*node, Flow::Ordered(from), payload.len()).await;
+            }
+            busy = self.send_to_nodes(from, &name, &payload, busy, &mut report);
+        }
+        report
+    }
+
+    /// [`send_group`](Self::send_group) that waits for no node. A node for which too much is queued loses the message, so that it
+    /// does not hold up the others. The report counts it as failed, and so does
+    /// [`RuntimeStats::dropped_overflow`](super::RuntimeStats::dropped_overflow).
+    pub fn try_send_group(&self, group: impl AsRef<str>, payload: impl Into<Bytes>) -> GroupSendReport {
+        let Ok(name) = Name::new(group) else { return GroupSendReport::default() };
+        let payload = payload.into();
+        let (mut report, nodes) = self.send_to_local_members(&name, &payload);
+
+        let busy = self.send_to_nodes(self.sender(), &name, &payload, nodes, &mut report).len();
+        if busy > 0 {
+            report.failed += busy;
+            self.inner.drops.overflow.fetch_add(busy as u64, Ordering::Relaxed);
+        }
+        report
+    }
+
+    /// Also returns one member of each other node.
+    fn send_to_local_members(&self, name: &Name, payload: &Bytes) -> (GroupSendReport, Vec<Pid>) {
+        // Only a connection tells whether a node has members.
+        let unconnected = self.remote().map_or(0, |remote| remote.connect_members());
+        let mut report = GroupSendReport { failed: unconnected, ..GroupSendReport::default() };
+
+        let (serials, nodes) = self.inner.groups.receivers(name.as_str(), self.incarnation());
         for serial in serials {
             match self.send_to(serial, payload.clone()) {
                 Ok(()) => report.processes += 1,
                 Err(_) => report.failed += 1,
             }
         }
-        let Some(remote) = self.remote() else {
+        (report, nodes)
+    }
+
+    /// Returns the nodes that are busy.
+    fn send_to_nodes(
+        &self,
+        from: u64,
+        name: &Name,
+        payload: &Bytes,
+        nodes: Vec<Pid>,
+        report: &mut GroupSendReport,
+    ) -> Vec<Pid> {
+        let Some(remote) = self.remote().filter(|_| !nodes.is_empty()) else {
             report.failed += nodes.len();
-            return report;
+            return Vec::new();
         };
-        while !nodes.is_empty() {
-            let results = remote.broadcast(from, &name, &payload, &nodes);
-            let mut busy = Vec::new();
-            for (node, result) in nodes.into_iter().zip(results) {
-                match result {
-                    Ok(()) => report.nodes += 1,
-                    Err(SendError::Busy) => busy.push(node),
-                    Err(_) => report.failed += 1,
-                }
+
+        let results = remote.broadcast(from, name, payload, &nodes);
+        let mut busy = Vec::new();
+        for (node, result) in nodes.into_iter().zip(results) {
+            match result {
+                Ok(()) => report.nodes += 1,
+                Err(SendError::Busy) => busy.push(node),
+                Err(_) => report.failed += 1,
             }
-            for node in &busy {
-                remote.ready_for(*node, Flow::Ordered(from), payload.len()).await;
-            }
-            nodes = busy;
         }
-        report
+        busy
     }
 
     /// Delivers a message from another node to the local members of a group.

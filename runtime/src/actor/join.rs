@@ -32,6 +32,10 @@ impl Joiners {
         Some(self.0.remove(at).1)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn wake_all(self) {
         self.0.into_iter().for_each(|(_, waker)| foreign::wake(waker));
     }

@@ -280,10 +280,10 @@ impl Mailbox {
         self.pushed
     }
 
-    /// Adds an exit or `Down`, whatever the limits.
-    pub(crate) fn push_signal(&mut self, signal: Received) {
+    /// Adds an exit, a `Down` or a request to stop. None of them has bytes.
+    pub(crate) fn push_beyond_limits(&mut self, entry: Other) {
         self.pushed += 1;
-        self.inbox.push_back(Envelope::Other(Other::Signal(Box::new(signal))));
+        self.inbox.push_back(Envelope::Other(entry));
     }
 
     pub(crate) fn is_empty(&self) -> bool {

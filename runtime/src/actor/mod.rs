@@ -104,6 +104,7 @@ pub(crate) mod refusals;
 pub mod registry;
 mod relations;
 pub(crate) mod remote_request;
+pub(crate) mod roots;
 pub(crate) mod scheduler;
 pub(crate) mod send_budget;
 pub(crate) mod table;

@@ -181,6 +181,13 @@ impl Runtime {
         entry.cell.is_alive().then(|| entry.cell.pid())
     }
 
+    /// All [such servers](Self::global_server), in the order of their start.
+    pub(crate) fn global_servers(&self) -> BTreeSet<Pid> {
+        let names = self.inner.registry.names.read();
+        let entries = names.values().filter(|entry| entry.global == Some(GlobalUse::Essential));
+        entries.map(|entry| entry.cell.pid()).collect()
+    }
+
     /// Notes that a local process, or a server that it started, was refused a name.
     pub(crate) fn note_refused_name(&self, pid: Pid) {
         if let Some(cell) = self.local(pid) {

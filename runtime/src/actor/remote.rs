@@ -222,6 +222,23 @@ pub trait Remote: Send + Sync + 'static {
         false
     }
 
+    /// Waits until the node has found the peers that it is configured to have, or leaves. `None` if that is so already, as by
+    /// default.
+    fn joining(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
+        None
+    }
+
+    /// A supervisor has given up, and no process or task learns of its end. The default does nothing.
+    fn application_failed(&self, cause: String) {
+        drop(cause);
+    }
+
+    /// Dials the members that the node does not connect to by itself, so that it learns their groups. Returns how many are not
+    /// connected yet. The default is 0.
+    fn connect_members(&self) -> usize {
+        0
+    }
+
     /// The runtime has shut down, and runs no more processes. The default does nothing.
     fn runtime_ended(&self) {}
 }

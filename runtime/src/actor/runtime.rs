@@ -16,7 +16,7 @@ use super::alias::Aliases;
 #[doc(hidden)]
 pub use super::builder::RuntimeBuilder;
 use super::call_stats::CallCounters;
-use super::cell::ProcessCell;
+use super::cell::{ENDS_WITH_NODE, ProcessCell};
 use super::executor::Executor;
 use super::group_table::Groups;
 use super::mailbox::MailboxLimits;
@@ -291,6 +291,9 @@ impl Runtime {
         let Some(cell) = self.local(pid) else { return };
         if let Some(relations) = cell.lock().relations_mut() {
             relations.parent = Some(parent);
+        }
+        if !self.is_here(parent) {
+            cell.set(ENDS_WITH_NODE);
         }
     }
 

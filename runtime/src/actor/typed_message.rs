@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
 use regatta_proto::wire::mark::Encoding;
 
@@ -30,6 +31,22 @@ pub(crate) trait TypedMessage: Any + Send + Sync {
 
     /// Tells the caller, if there is one, that there will be no reply.
     fn unanswered(&self, why: ReplyError);
+}
+
+/// Makes a local server end, after it has handled the earlier entries of its mailbox.
+pub(crate) struct Stop(pub(crate) ExitReason);
+
+impl TypedMessage for Stop {
+    fn bytes(&self) -> u64 {
+        0
+    }
+
+    /// Its sender waits for the server's end, which would never come.
+    fn may_be_evicted(&self) -> bool {
+        false
+    }
+
+    fn unanswered(&self, _: ReplyError) {}
 }
 
 /// A request or reply between nodes.

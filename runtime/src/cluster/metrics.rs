@@ -214,7 +214,7 @@ impl ClusterNode {
             (
                 "regatta_messages_dropped_full_total",
                 dropped_overflow,
-                "Messages dropped by the overflow policies of full mailboxes",
+                "Messages dropped by full mailboxes, and events dropped for slow nodes",
             ),
             (
                 "regatta_messages_refused_no_proc_total",
@@ -240,6 +240,11 @@ impl ClusterNode {
         let reported = self.core().reporters.ask();
         for (name, value, about) in [
             ("regatta_ready", self.readiness().is_ready().into(), "1 if the node is ready, otherwise 0"),
+            (
+                "regatta_application_failed",
+                self.core().life.failure.get().is_some().into(),
+                "1 if a top-level supervisor has given up, otherwise 0",
+            ),
             (
                 "regatta_concerns",
                 (self.core().concerns.all().len() + reported.concerns.len()) as u64,

@@ -98,7 +98,7 @@ pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };
 pub use format::LaterFormat;
-pub use life::leave::LeaveReport;
+pub use life::leave::{ApplicationFailed, LeaveReport};
 pub use life::readiness::{NotReady, Readiness};
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;

@@ -284,11 +284,10 @@ impl ClusterNode {
     }
 
     /// Starts to shut the node down: it delivers what was sent, says goodbye to its peers and closes the
-    /// socket. Returns at once; [`ended`](Self::ended) waits for the end. The runtime and its processes
-    /// continue without the cluster.
+    /// socket. Returns at once; [`ended`](Self::ended) waits for the end.
     ///
-    /// [Unique processes](Self::run_unique) and [global servers](Runtime::start_global) of this node first get 5 s to end.
-    /// Calls in flight are not waited for: [`leave`](Self::leave) does that.
+    /// [Unique processes](Self::run_unique), supervision trees and [global servers](Runtime::start_global) first get 5 s to end.
+    /// The runtime and its other processes continue without the cluster. Calls in flight are not waited for: [`leave`](Self::leave) does that.
     pub fn shutdown(&self) {
         self.core().shutdown_in_order();
     }

@@ -175,6 +175,9 @@ impl ClusterNodeBuilder {
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
         let rounds = self.roster.map(|roster| roster::Rounds::new(&core, roster));
         core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
+        core.life.first_searches.store(self.discoveries.0.len(), Ordering::Relaxed);
+        let has_peers = !self.discoveries.0.is_empty() || rounds.is_some() || self.expected_nodes > Some(1);
+        core.life.has_joined.advance(|_| !has_peers);
         core.life.awaits_serving.store(self.expects_serving, Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes {
             node: Arc::downgrade(&core),
@@ -207,6 +210,9 @@ impl ClusterNodeBuilder {
         }
         if let Some(path) = self.acl_file {
             runtime.run(reload::watch_acl(&core, path, acl).instrument(span.clone()));
+        }
+        if has_peers {
+            runtime.run(super::life::readiness::join(Arc::downgrade(&core)));
         }
         for search in Search::all(&core, self.discoveries.0) {
             runtime.run(search.run().instrument(span.clone()));

@@ -5,6 +5,7 @@ use regatta_proto::reason::ExitReason;
 
 use super::starting::{StartFailure, Wait};
 use super::{Server, ServerOptions, ServerRef, StartError};
+use crate::actor::cell::ENDS_WITH_NODE;
 use crate::actor::{Context, ProcessHandle, Received, Runtime, SpawnOptions};
 
 /// # Servers with a global name
@@ -78,14 +79,7 @@ impl Runtime {
 
     /// Stops a server that has lost the name under which it was started.
     pub(crate) fn stop_for_lost_name(&self, server: &ProcessHandle) {
-        self.stop_global_server(server, ExitReason::custom(NAME_LOST));
-    }
-
-    /// Lets a server handle the requests that it has and end. With a full mailbox, it gets an exit signal.
-    pub(crate) fn stop_global_server(&self, server: &ProcessHandle, reason: ExitReason) {
-        if !self.ask_to_end(server, reason.clone()) {
-            self.exit_from(self.node_pid(), server.pid(), reason);
-        }
+        self.ask_to_end(server, ExitReason::custom(NAME_LOST));
     }
 }
 
@@ -117,6 +111,13 @@ pub(super) async fn register(ctx: &Context, name: String) -> Result<(), StartFai
         return Err(StartError::Init(ExitReason::custom(cause)).into());
     };
 
+    if let Some(joining) = node.joining() {
+        tracing::info!(%name, "a global start waits until the node has found its peers");
+        joining.await;
+    }
+
+    // Before the name, so that a node that begins to leave meanwhile waits for this server.
+    ctx.cell().set(ENDS_WITH_NODE);
     let holder = node.register_server(name, ctx.pid()).await.map_err(|reason| match reason {
         ExitReason::Shutdown => StartError::Unreachable("this node is leaving or has left".to_owned()),
         reason => StartError::Init(reason),

@@ -227,9 +227,9 @@ pub trait Server: Sized + Send + 'static {
 
     /// Cleans up before the server ends. The default does nothing.
     ///
-    /// This is called when the server returns [`Next::Stop`] or is stopped with [`Runtime::stop`], and, if it
-    /// traps exits, when its parent or its node sends it an exit signal. It is not called after a panic or a
-    /// kill.
+    /// This is called when the server returns [`Next::Stop`], is stopped with [`Runtime::stop`], or is shut down by its supervisor,
+    /// its parent or its node. After any other exit signal of its parent or its node, it is called only if the server traps exits.
+    /// It is not called after a panic or a kill.
     ///
     /// [`Runtime::stop`]: crate::Runtime::stop
     fn terminate(&mut self, reason: &ExitReason, ctx: &mut Context) -> impl Future<Output = ()> + Send {

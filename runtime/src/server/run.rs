@@ -12,11 +12,11 @@ use super::reply::ReplyTo;
 use super::spans::{self, HandlerSpan, InSpan};
 use super::starting::{StartFailure, Wait};
 use super::{Next, Server, StartError, encoding, global};
-use crate::actor::cell::{IN_INIT, SUSPENDED, WAS_REFUSED_A_NAME};
+use crate::actor::cell::{HAS_STARTED, IN_INIT, SUSPENDED, TAKES_NO_REQUESTS, WAS_REFUSED_A_NAME};
 use crate::actor::propagation::Traced;
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
-use crate::actor::typed_message::{PendingMessage, TypedMessage};
+use crate::actor::typed_message::{PendingMessage, Stop, TypedMessage};
 use crate::actor::{Context, Received, RegisterError, foreign, links};
 use crate::sync::atomic::Ordering;
 
@@ -27,22 +27,6 @@ type Started = oneshot::Sender<Result<(), StartFailure>>;
 pub(super) struct Names {
     pub(super) local: Option<String>,
     pub(super) global: Option<String>,
-}
-
-/// Makes a local server end, after it has handled the earlier entries of its mailbox.
-pub(super) struct Stop(pub(super) ExitReason);
-
-impl TypedMessage for Stop {
-    fn bytes(&self) -> u64 {
-        0
-    }
-
-    /// Its sender waits for the server's end, which would never come.
-    fn may_be_evicted(&self) -> bool {
-        false
-    }
-
-    fn unanswered(&self, _: ReplyError) {}
 }
 
 /// The body of a server's process.
@@ -56,6 +40,7 @@ pub(super) async fn serve<S: Server>(
         Ok(server) => server,
         Err(failure) => return fail(&mut ctx, failure, started),
     };
+    ctx.cell().set(HAS_STARTED);
     let _ignored = started.send(Ok(()));
     let reason = loop {
         let entry = match server.idle_timeout() {
@@ -97,7 +82,12 @@ pub(super) async fn serve<S: Server>(
         }
     };
     ctx.ends();
+    // A caller must know that the server has not seen its request, and a child must not wait for it.
+    ctx.cell().set(TAKES_NO_REQUESTS);
     server.terminate(&reason, &mut ctx).await;
+    if reason == ExitReason::Shutdown || global::is_lost_name(&reason) {
+        Box::pin(ctx.runtime().stop_linked_servers(ctx.cell())).await;
+    }
     reason
 }
 

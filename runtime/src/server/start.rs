@@ -8,11 +8,11 @@ use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
 use super::reference::ServerRef;
-use super::run::{self, Names, Stop};
+use super::run::{self, Names};
 use super::starting::StartingServer;
 use super::{Server, StartError};
-use crate::actor::cell::{IS_SERVER, TAKES_NO_REQUESTS};
-use crate::actor::typed_message::PendingMessage;
+use crate::actor::cell::IS_SERVER;
+use crate::actor::typed_message::{PendingMessage, Stop};
 use crate::actor::{Context, MailboxLimits, ProcessHandle, Runtime, SendError, SpawnOptions};
 
 /// Options for starting a server.
@@ -130,7 +130,7 @@ impl Runtime {
     }
 
     /// Makes a local server end with `reason`, after it has handled the earlier entries of its mailbox, and
-    /// waits for its end. [`Server::terminate`] is called even if the server does not trap exits.
+    /// waits for its end. [`Server::terminate`] is called.
     ///
     /// # Errors
     /// [`SendError::NoProc`] if it is not a live server of this node, or [`SendError::MailboxFull`].
@@ -143,19 +143,6 @@ impl Runtime {
         let posted = cell.post_last(PendingMessage::new(std::sync::Arc::new(Stop(reason))));
         posted.map_err(|(error, _)| error)?;
         Ok(ProcessHandle { cell }.join().await)
-    }
-
-    /// Asks a process to end with `reason`. A server handles the requests that it has, takes no more, and
-    /// runs [`Server::terminate`]. Returns `false` if its mailbox has no room for that: ask again later.
-    pub(crate) fn ask_to_end(&self, process: &ProcessHandle, reason: ExitReason) -> bool {
-        if !process.cell.has(IS_SERVER) {
-            self.exit_from(self.node_pid(), process.pid(), reason);
-            return true;
-        }
-
-        process.cell.set(TAKES_NO_REQUESTS);
-        let stop = PendingMessage::new(std::sync::Arc::new(Stop(reason)));
-        !matches!(process.cell.post_last(stop), Err((SendError::MailboxFull, _)))
     }
 
     /// A handle to a process of this runtime. Returns `None` if it is not alive.

@@ -178,6 +178,12 @@ impl ServerRef<Supervisor> {
     /// # Errors
     /// [`SupervisorError`]. Unless it [may have happened](SupervisorError::may_have_happened), the child was not added.
     pub async fn start_child(&self, rt: &Runtime, child: ChildSpec) -> Result<Pid, SupervisorError> {
+        // The caller waits, so that the supervisor stays free for its other children.
+        if let Some(joining) =
+            rt.remote().filter(|_| child.starter.needs_peers()).and_then(|node| node.joining())
+        {
+            joining.await;
+        }
         started(self.change(rt, SupervisorRequest::StartChild(LocalOnly(child))).await?)
     }
 

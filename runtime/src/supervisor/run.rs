@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
+use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use super::children::{Children, Key};
@@ -55,6 +56,8 @@ pub struct Supervisor {
     strategy: Strategy,
     intensity: Intensity,
     children: Children,
+    /// Why it gives up, once it does.
+    failure: Option<String>,
 }
 
 /// A supervisor sends this to itself, to try a failed start again.
@@ -75,6 +78,7 @@ impl Server for Supervisor {
             strategy,
             intensity: Intensity::new(restarts_max, within),
             children: Children::new(strategy != Strategy::Dynamic),
+            failure: None,
         };
         let failed = |id: &str, error: &dyn Display| {
             ExitReason::custom(format!("child {id:?} did not start: {error}"))
@@ -150,6 +154,12 @@ impl Server for Supervisor {
 
     async fn terminate(&mut self, _: &ExitReason, ctx: &mut Context) {
         self.stop_all(ctx).await;
+        // Its children are unlinked by now.
+        if let Some(failure) = self.failure.take().filter(|_| !ctx.cell().is_observed())
+            && let Some(node) = ctx.runtime().remote()
+        {
+            node.application_failed(failure);
+        }
     }
 }
 
@@ -163,7 +173,17 @@ impl Supervisor {
         let ended = keys.iter().position(|other| *other == key).expect("the key is that of a child");
         let Plan { stop, forget, start } = strategy::plan(self.strategy, &members, ended, reason);
         if has_failed && !start.is_empty() && !self.intensity.restart(ctx.runtime().clock().now()) {
-            tracing::error!(supervisor = %ctx.pid(), "too many restarts: the supervisor ends");
+            let child = self.children.find(key).map_or("", |child| &child.spec.id);
+            tracing::error!(supervisor = %ctx.pid(), child, "too many restarts: the supervisor ends");
+
+            let last =
+                if *reason == FAILED { "could not start".to_owned() } else { format!("ended with {reason}") };
+            self.failure = Some(format!(
+                "the supervisor {} has given up after too many restarts: its child `{}` {}; mend the cause, and restart the node",
+                ctx.pid(),
+                name_text(child),
+                name_text(last),
+            ));
             return Next::Stop(ExitReason::Shutdown);
         }
         for at in stop {

@@ -20,6 +20,11 @@ pub(crate) trait Starter: Send + Sync {
     /// Whether a restart after this end of the latest process counts towards the supervisor's intensity.
     fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool;
 
+    /// Whether the child starts only once its node has found its peers.
+    fn needs_peers(&self) -> bool {
+        false
+    }
+
     fn boxed_clone(&self) -> Box<dyn Starter>;
 }
 
@@ -61,6 +66,13 @@ pub(super) struct GlobalStarter {
 impl Starter for GlobalStarter {
     fn start<'a>(&'a mut self, supervisor: &'a Context) -> Starting<'a, StartFailure> {
         Box::pin(async {
+            // The supervisor must go on with its other children.
+            if supervisor.runtime().remote().is_some_and(|node| node.joining().is_some()) {
+                return Err(
+                    StartError::Unreachable("this node has not found its peers yet".to_owned()).into()
+                );
+            }
+
             // While the same process has the name, waiting costs neither a process nor a round trip.
             let name = Name::new(&self.name).map_err(|_| StartError::BadName)?;
             if let Some(by) = supervisor.runtime().whereis_global(&name).filter(|by| Some(*by) == self.holder)
@@ -78,6 +90,10 @@ impl Starter for GlobalStarter {
 
     fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool {
         !is_lost_name(reason) && !supervisor.runtime().remote().is_some_and(|node| node.is_leaving())
+    }
+
+    fn needs_peers(&self) -> bool {
+        true
     }
 
     fn boxed_clone(&self) -> Box<dyn Starter> {

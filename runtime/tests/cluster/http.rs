@@ -5,7 +5,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use regatta::supervisor::{Strategy, Supervisor, SupervisorSpec};
+use regatta::cluster::NotReady;
+use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{ClusterNode, Runtime, ServerRef};
 
 use super::world::{Apart, anywhere, bind, connect, pair, park, run, shared};
@@ -51,6 +52,27 @@ fn a_blocked_node_is_not_ready_and_after_a_minute_not_live() {
             node.simulate_blocked(seconds.map(Duration::from_secs), None);
             assert_eq!(["/ready", "/live"].map(|path| get(http, path).0), statuses, "after {seconds:?} s");
         }
+    });
+}
+
+#[test]
+fn a_node_whose_application_has_failed_is_not_live_and_ends_main_with_the_cause() {
+    run(async {
+        let node = bind("a", &shared());
+        let http = serve(&node);
+        let child = ChildSpec::process("broken", |_| async { Err::<(), _>("no disk") });
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
+        node.runtime().start::<Supervisor>(spec).await.expect("it starts");
+        node.settled(|node| node.readiness().reasons() == [NotReady::Failed]).await;
+
+        let says_why = |text: &str| text.contains("`broken`") && text.contains("no disk");
+        for (status, text) in ["/ready", "/live"].map(|path| get(http, path)) {
+            assert!(status == 503 && says_why(&text), "{status} {text}");
+        }
+        assert_eq!(sample(http, r#"regatta_application_failed{node="a"}"#), Some(1.0));
+
+        let error = node.leave_on_signal(Duration::from_secs(100)).await.expect_err("it has failed");
+        assert!(says_why(&format!("{error:?}")), "{error}");
     });
 }
 

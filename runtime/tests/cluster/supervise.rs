@@ -72,15 +72,17 @@ fn a_remote_server_that_traps_exits_terminates_with_its_supervisor() {
         let (sender, mut reasons) = mpsc::unbounded_channel();
         offer_trapping(&b, Some(sender));
         let rt = a.runtime();
-        for reason in [ExitReason::Shutdown, ExitReason::Killed, ExitReason::NoConnection] {
+        for (way, reason) in
+            [("stop", ExitReason::Shutdown), ("kill", ExitReason::Killed), ("node", ExitReason::Shutdown)]
+        {
             let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &["b"]));
             let supervisor = rt.start::<Supervisor>(spec).await.expect("the child starts on b");
             let pid = child(&supervisor, rt, None).await;
             let process = b.runtime().process(pid).expect("it lives on b");
 
-            match reason {
-                ExitReason::Shutdown => assert!(rt.stop(&supervisor, ExitReason::Shutdown).await.is_ok()),
-                ExitReason::Killed => assert!(rt.kill(supervisor.pid().expect("by pid"))),
+            match way {
+                "stop" => assert!(rt.stop(&supervisor, ExitReason::Shutdown).await.is_ok()),
+                "kill" => assert!(rt.kill(supervisor.pid().expect("by pid"))),
                 _ => a.shutdown(),
             }
             assert_eq!(process.join().await, reason);

@@ -25,7 +25,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     node.run_unique_server::<Billing>("billing", Quorum::default(), |token| token)?;
 
     tracing::info!("{}", node.ready().await);
-    left.await;
+    left.await?;
     Ok(())
 }
 

@@ -42,7 +42,7 @@ async fn main() -> anyhow::Result<()> {
     let served = serve(&node, service, store, &address, trace).await;
     // After an error too, so that callers need not wait for a lease to end.
     node.leave(settings.leave_within()).await;
-    left.await;
+    left.await?;
     served
 }
 

@@ -80,6 +80,9 @@ impl Supervised {
         }
 
         let supervisor = runtime.start::<Supervisor>(spec).await.ok()?;
+        // Otherwise its node would fail when it gives up, which is no part of this model.
+        let process = runtime.process(supervisor.pid()?)?;
+        tokio::spawn(async move { process.join().await });
         Some(Self { supervisor, children: supervision.children.len(), log })
     }
 

@@ -127,7 +127,7 @@ async fn serve(
             let reason = if is_kill { ExitReason::Killed } else { ExitReason::Shutdown };
             settle().await;
             context.exit(pid, reason.clone());
-            (reason, probe.traps && !is_kill)
+            (reason, !is_kill)
         }
     };
 

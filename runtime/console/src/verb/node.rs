@@ -100,7 +100,10 @@ async fn serve(file: &NodeFile, output: Log) -> Result<End, Box<dyn Error>> {
         biased;
         () = signals.received() => End::AsAsked,
         () = node.ended() => End::AsAsked,
-        reason = supervisor.join() => End::SupervisorEnded(reason),
+        reason = supervisor.join() => {
+            // An operator's `drain` stops the supervisor too.
+            if node.time_to_leave().is_some() { End::AsAsked } else { End::SupervisorEnded(reason) }
+        }
     };
 
     tokio::select! {

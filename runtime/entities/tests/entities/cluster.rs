@@ -40,7 +40,7 @@ pub(crate) async fn serve(host: impl AsyncFnOnce(&ClusterNode, Postgres) -> Resu
 
     let left = node.leave_on_signal(settings.leave_within());
     host(&node, Postgres::new(&url).expect("settings")).await.expect("the node hosts");
-    assert!(left.await.is_complete());
+    assert!(left.await.expect("no application fails").is_complete());
     true
 }
 

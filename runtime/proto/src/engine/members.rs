@@ -50,6 +50,15 @@ impl Engine {
         !self.shut_down && self.members.request_connection(which, now)
     }
 
+    /// [`connect_member`](Self::connect_member) for all such members. Returns how many there are.
+    pub fn connect_members(&mut self, now: Instant) -> usize {
+        let all = self.members.on_demand();
+        for member in &all {
+            self.connect_member(now, |id| id == member);
+        }
+        all.len()
+    }
+
     /// Removes a disconnected node until it returns, on an operator's request. Its names are free, it is no longer
     /// dialled, and it stops counting as a voter once its votes have expired. Other members are informed.
     /// Returns whether the node was known.

@@ -161,6 +161,18 @@ impl Core {
         }
     }
 
+    /// Dials every member that this node does not connect to by itself. Returns how many of them are not connected.
+    pub(crate) fn dial_all_members(&self) -> usize {
+        if !self.is_sparse.load(Ordering::Relaxed) || self.life.is_closing() || is_in_engine() {
+            return 0;
+        }
+        let unconnected = self.engine.lock().connect_members(self.runtime.clock().now());
+        if unconnected > 0 {
+            self.wake();
+        }
+        unconnected
+    }
+
     /// Dials the member for which `which` returns `true`, unless it is connected. Returns whether a dial is
     /// under way.
     pub(crate) fn dial_member(&self, which: impl Fn(&NodeId) -> bool) -> bool {

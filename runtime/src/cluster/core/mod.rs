@@ -16,7 +16,7 @@
 //! | `body` | the forms in which `remote` hands a body to a connection |
 //! | `dialing` | connects to other nodes, on request or when a message is first sent |
 //! | `calls` | spawns and acknowledged messages that await their outcome |
-//! | `shutdown` | the end of a node: its unique processes first, then its connections |
+//! | `shutdown` | the end of a node: its unique processes first, then its applications, then its connections |
 //! | `trace` | shows traces what is sent |
 //! | `expiry` | warns before the node's certificate expires |
 //! | `blocked` | reports that every worker is blocked |

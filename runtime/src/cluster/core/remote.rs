@@ -20,7 +20,9 @@ use tokio::time::{Instant, timeout_at};
 use super::body::{Body, Lent, Traced};
 use super::shared::Core;
 use crate::actor::message_kind::{MessageKind, Summary};
-use crate::actor::{AckFuture, DeliveryMode, HolderFuture, Remote, SendError};
+use crate::actor::{AckFuture, DeliveryMode, HolderFuture, Remote, SendError, foreign};
+use crate::cluster::state::concerns::Concern;
+use crate::cluster::state::life::Stage;
 
 /// The node as the actor core sees it. The node owns the runtime, so this reference back is weak.
 pub(crate) struct RemoteNodes {
@@ -300,6 +302,32 @@ impl Remote for RemoteNodes {
 
     fn is_leaving(&self) -> bool {
         self.node.upgrade().is_none_or(|core| core.is_leaving())
+    }
+
+    fn joining(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
+        let core = self.core().ok().filter(|core| !core.life.has_joined.get() && !core.is_leaving())?;
+        let mut has_joined = core.life.has_joined.subscribe();
+        let leaving = core.reached(Stage::Leaving);
+        Some(Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = has_joined.wait_for(|has_joined| *has_joined) => {}
+                () = leaving => {}
+            }
+        }))
+    }
+
+    fn application_failed(&self, cause: String) {
+        // A node that leaves takes away what children need.
+        let Some(core) = self.core().ok().filter(|core| !core.is_leaving()) else { return };
+        if core.life.failure.set(cause.clone()).is_ok() {
+            core.concerns.note(Concern::Application, cause);
+            let _panic = foreign::catch(|| core.changed());
+        }
+    }
+
+    fn connect_members(&self) -> usize {
+        self.core().map_or(0, |core| core.dial_all_members())
     }
 
     fn runtime_ended(&self) {

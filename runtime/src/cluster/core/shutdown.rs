@@ -1,20 +1,23 @@
-//! The end of a node: its unique processes first, then its connections.
+//! The end of a node: its unique processes first, then its applications, then its connections.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::shared::Core;
 use crate::actor::foreign;
+use crate::actor::roots::Roots;
 use crate::cluster::state::life::Stage;
 
-/// How long a unique process has to end, unless the program sets a deadline.
+/// How long unique processes and applications have to end, unless the program sets a deadline.
 pub(crate) const UNIQUE_GRACE: Duration = Duration::from_secs(5);
 
 impl Core {
-    /// [`shutdown`](Self::shutdown), once the node's unique processes have ended.
+    /// [`shutdown`](Self::shutdown), once the node's unique processes and applications have ended.
     pub(crate) fn shutdown_in_order(self: &Arc<Self>) {
         self.begin_to_leave();
-        if *self.life.unique.borrow() == 0 || self.life.is_closing() {
+        if self.life.is_closing()
+            || *self.life.unique.borrow() == 0 && self.runtime.roots(Roots::All).is_empty()
+        {
             return self.shutdown();
         }
 
@@ -22,6 +25,7 @@ impl Core {
         let until = self.runtime.clock().now() + UNIQUE_GRACE;
         self.run_boxed(Box::pin(async move {
             core.unique_ended(until).await;
+            core.stop_roots(Roots::All, until).await;
             core.shutdown();
         }));
     }
@@ -52,10 +56,28 @@ impl Core {
         left
     }
 
+    /// Stops applications and global servers, but does not wait beyond `until`. Returns whether they have ended.
+    pub(crate) async fn stop_roots(&self, which: Roots, until: Instant) -> bool {
+        tokio::select! {
+            biased;
+            () = self.runtime.stop_roots(which) => return true,
+            () = self.reached(Stage::Closing) => {}
+            () = self.sleep_until(until) => {}
+        }
+        if which == Roots::All {
+            tracing::warn!(node = %self.id.name, "applications have not stopped in time; their global servers are killed");
+        }
+        false
+    }
+
     /// Starts the shutdown: nothing more can be sent; each connection delivers what was queued and says
     /// goodbye.
     pub(crate) fn shutdown(&self) {
         if self.life.advance(Stage::Closing) {
+            // The peers free their names at the goodbye.
+            for server in self.runtime.global_servers() {
+                self.runtime.kill(server);
+            }
             self.with_engine(|now, engine, host| {
                 for outbox in self.peers.all() {
                     if let Some(mut left) = outbox.close() {

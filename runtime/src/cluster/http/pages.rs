@@ -32,7 +32,10 @@ impl Pages {
             "/live" if node.core().blocked_for() >= BLOCKED_MAX => {
                 Response::text(Status::Unavailable, "every worker has been blocked for a minute")
             }
-            "/live" => Response::text(Status::Ok, "live"),
+            "/live" => match node.core().life.failure.get() {
+                Some(cause) => Response::text(Status::Unavailable, cause),
+                None => Response::text(Status::Ok, "live"),
+            },
             "/ready" => ready(&node),
             "/metrics" => Response {
                 status: Status::Ok,

@@ -1,13 +1,16 @@
 //! The orderly way out of a cluster: the node hands its work over before it says goodbye.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use regatta_proto::limits::NEVER;
+use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
-use crate::cluster::core::Core;
+use crate::actor::roots::Roots;
+use crate::cluster::core::{Core, UNIQUE_GRACE};
 use crate::cluster::node::ClusterNode;
 use crate::cluster::state::life::Stage;
 
@@ -19,8 +22,20 @@ pub struct LeaveReport {
     pub unique_killed: usize,
     /// Calls from and to other nodes that had no reply by then. Their callers get an error.
     pub calls_unanswered: usize,
-    /// Whether processes still had work then.
+    /// Whether processes still had work then, or applications had not stopped.
     pub was_busy: bool,
+}
+
+/// A supervisor has given up, and nothing linked to it, monitored it or joined it. The text names it and its child.
+#[derive(Clone, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct ApplicationFailed(String);
+
+/// A `main` that returns an error prints this form.
+impl fmt::Debug for ApplicationFailed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 impl LeaveReport {
@@ -35,12 +50,14 @@ impl ClusterNode {
     /// Hands the node's work over and leaves the cluster, within `deadline`:
     ///
     /// 1. The node is no longer [ready](Self::ready). It refuses spawns, and its processes leave their groups.
-    /// 2. Its [unique processes](Self::run_unique) and [global servers](crate::Runtime::start_global) end, all at the same
-    ///    time, and other nodes take them over. Until then the node serves calls, for at least half a second, so that peers
+    /// 2. Its [unique processes](Self::run_unique) end. The node serves calls meanwhile, and for half a second, so that peers
     ///    have seen the first step.
-    /// 3. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
+    /// 3. Its supervision trees and [global servers](crate::Runtime::start_global) stop, the latest first, until no server is left
+    ///    that another node takes over.
+    /// 4. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
     ///    The node waits until no call is in flight and no process has work.
-    /// 4. It [shuts down](Self::shutdown). Its other processes continue to run without the cluster.
+    /// 5. The remaining trees stop. Step 4 leaves them 5 s, or half of its own time if that is less.
+    /// 6. It [shuts down](Self::shutdown). Its other processes continue to run without the cluster.
     ///
     /// At the deadline the node goes on to the last step, and logs what it had not finished. It starts to leave when this is
     /// called, and goes on if the future is dropped. A server that awaits it in a handler counts as having work.
@@ -67,7 +84,7 @@ impl ClusterNode {
         }
     }
 
-    /// The end of a service's `main`: waits for SIGTERM or SIGINT, [leaves](Self::leave) within `deadline`, and then
+    /// The end of a service's `main`: waits for SIGTERM, SIGINT or a [failure](ApplicationFailed), [leaves](Self::leave) within `deadline`, and then
     /// [shuts down the runtime](crate::Runtime::shutdown), which takes up to 5 s more.
     ///
     /// The signals take effect from this call on, whether the future is polled or not. So make the call before you wait for
@@ -75,23 +92,29 @@ impl ClusterNode {
     /// the node ends for another reason, such as an operator's `drain`.
     ///
     /// ```no_run
-    /// # async fn serve(node: regatta::ClusterNode) {
+    /// # async fn serve(node: regatta::ClusterNode) -> Result<(), regatta::cluster::ApplicationFailed> {
     /// let left = node.leave_on_signal(std::time::Duration::from_secs(25));
     /// node.ready().await;
-    /// left.await;
-    /// # }
+    /// left.await?;
+    /// # Ok(()) }
     /// ```
+    ///
+    /// # Errors
+    /// An application has failed. The node has left by then, so return the error from `main`.
     ///
     /// # Panics
     /// Outside of a tokio runtime with I/O enabled.
-    pub fn leave_on_signal(&self, deadline: Duration) -> impl Future<Output = LeaveReport> + Send + use<> {
+    pub fn leave_on_signal(
+        &self,
+        deadline: Duration,
+    ) -> impl Future<Output = Result<LeaveReport, ApplicationFailed>> + Send + use<> {
         let report = self.core().leave_on_signal(deadline);
         let node = self.clone();
         async move {
             let report = report.await.unwrap_or_default();
             node.ended().await;
             node.runtime().shutdown().await;
-            report
+            node.core().life.failure.get().map_or(Ok(report), |cause| Err(ApplicationFailed(cause.clone())))
         }
     }
 
@@ -137,6 +160,7 @@ impl Core {
         self.run_boxed(Box::pin(async move {
             tokio::select! {
                 () = signals.received() => {}
+                () = core.failed() => {}
                 () = core.reached(Stage::Closing) => return,
             }
             let report = tokio::select! {
@@ -149,18 +173,39 @@ impl Core {
         report
     }
 
+    /// Waits until an application has failed.
+    async fn failed(&self) {
+        let mut changes = self.changes.subscribe();
+        let _node_is_alive = changes.wait_for(|_| self.life.failure.get().is_some()).await;
+    }
+
     async fn hand_over(&self, until: Instant) -> LeaveReport {
-        let noticed = self.runtime.clock().now() + NOTICE;
-        let unique_killed = self.unique_ended(until).await;
-        self.pause_until(noticed.min(until)).await;
+        let clock = self.runtime.clock();
+        let begun = clock.now();
+        let unique_left = self.unique_ended(until).await;
+        // A step that only waits must leave time for `terminate`.
+        let leaving_time = |from: Instant, reserve: Duration| {
+            let has_roots = !self.runtime.roots(Roots::All).is_empty();
+            if has_roots { until - reserve.min(until.saturating_duration_since(from) / 2) } else { until }
+        };
+        self.pause_until((begun + NOTICE).min(leaving_time(begun, NOTICE))).await;
+        self.stop_roots(Roots::ToHandOver, until).await;
 
         self.runtime.refuse_remote_calls();
-        let was_busy = !self.becomes_idle(until).await;
+        let is_idle = self.becomes_idle(leaving_time(clock.now(), UNIQUE_GRACE)).await;
+        let has_stopped = self.stop_roots(Roots::All, until).await;
+        // The work may have been that of a tree.
+        let was_busy = !has_stopped || !is_idle && !self.becomes_idle(until).await;
+
         let calls_unanswered = if was_busy { self.runtime.calls_in_flight() } else { 0 };
         if was_busy {
             tracing::warn!(node = %self.id.name, calls_unanswered, "leaving although processes still have work");
         }
-        LeaveReport { unique_killed, calls_unanswered, was_busy }
+        LeaveReport {
+            unique_killed: unique_left + self.runtime.global_servers().len(),
+            calls_unanswered,
+            was_busy,
+        }
     }
 
     async fn becomes_idle(&self, until: Instant) -> bool {

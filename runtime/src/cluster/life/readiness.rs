@@ -1,6 +1,7 @@
 //! Whether a node is ready: it can serve, and the cluster can do without one of the others.
 
 use std::fmt;
+use std::sync::Weak;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::cluster::state::standing::{Place, Standing};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readiness {
     reasons: Vec<NotReady>,
-    /// The text of [`NotReady::Unable`].
+    /// The text of [`NotReady::Unable`] or [`NotReady::Failed`].
     obstacle: Option<String>,
 }
 
@@ -39,7 +40,7 @@ impl fmt::Display for Readiness {
             return f.write_str("ready");
         }
         let describe = |reason: &NotReady| match (reason, &self.obstacle) {
-            (NotReady::Unable, Some(obstacle)) => obstacle.clone(),
+            (NotReady::Unable | NotReady::Failed, Some(obstacle)) => obstacle.clone(),
             _ => reason.to_string(),
         };
         let reasons: Vec<String> = self.reasons.iter().map(describe).collect();
@@ -94,6 +95,9 @@ pub enum NotReady {
     /// A part of the program has an [obstacle](crate::cluster::Reporter::obstacle), such as a host of entities that cannot
     /// commit yet. The text of the [`Readiness`] names it.
     Unable,
+    /// An [application has failed](crate::cluster::ApplicationFailed), so the node will not be ready again. The text of the
+    /// [`Readiness`] says why.
+    Failed,
 }
 
 impl fmt::Display for NotReady {
@@ -129,6 +133,7 @@ impl fmt::Display for NotReady {
                     }
                 )
             }
+            Self::Failed => f.write_str("an application has failed"),
             Self::Unable => f.write_str("a part of the program cannot work yet"),
         }
     }
@@ -150,7 +155,7 @@ impl ClusterNode {
     /// In a rolling restart, stop a node only when the previous one is ready. A ready node stops being so when it loses its
     /// majority or [leaves](Self::leave).
     ///
-    /// This also returns if the node leaves first; the result tells which. It is cancel safe.
+    /// This also returns if the node leaves or fails first; the result tells which. It is cancel safe.
     ///
     /// ```
     /// # use regatta::{ClusterNode, Identity, Limits, Runtime};
@@ -167,7 +172,7 @@ impl ClusterNode {
         let mut changes = self.changes();
         loop {
             let readiness = core.readiness();
-            if readiness.is_ready() || readiness.reasons == [NotReady::Leaving] {
+            if matches!(readiness.reasons[..], [] | [NotReady::Leaving | NotReady::Failed]) {
                 return readiness;
             }
 
@@ -194,12 +199,56 @@ impl ClusterNode {
     }
 }
 
+/// Lets global starts go on once the node has found its peers. They go on from then on, also in a partition.
+pub(in crate::cluster) async fn join(node: Weak<Core>) {
+    let Some(mut changes) = node.upgrade().map(|core| core.changes.subscribe()) else { return };
+    while let Some(core) = node.upgrade().filter(|core| !core.is_leaving()) {
+        if core.has_found_peers() {
+            core.life.has_joined.advance(|_| true);
+            return;
+        }
+
+        let look_again = core.sleep_until(core.runtime.clock().now() + LOOK_AGAIN);
+        drop(core);
+        tokio::select! {
+            biased;
+            _ = changes.changed() => {}
+            () = look_again => {}
+        }
+    }
+}
+
 impl Core {
     pub(crate) fn readiness(&self) -> Readiness {
         if self.is_leaving() {
             return Readiness { reasons: vec![NotReady::Leaving], obstacle: None };
         }
 
+        if let Some(cause) = self.life.failure.get() {
+            return Readiness { reasons: vec![NotReady::Failed], obstacle: Some(cause.clone()) };
+        }
+
+        let mut reasons = self.reasons_of_cluster();
+        if self.blocked_for() >= BLOCKED_MAX {
+            reasons.push(NotReady::Blocked);
+        }
+
+        self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
+
+        let obstacle = self.reporters.obstacle();
+        reasons.extend(obstacle.as_ref().map(|_| NotReady::Unable));
+        Readiness { reasons, obstacle }
+    }
+
+    /// Whether the node has found its peers, and knows their names. The first node of a cluster finds none.
+    fn has_found_peers(&self) -> bool {
+        let has_searched = self.life.first_searches.load(Ordering::Relaxed) == 0 || self.peers.has_member();
+        has_searched
+            && self.reasons_of_cluster().iter().all(|reason| matches!(reason, NotReady::NotVoting { .. }))
+            && self.read_engine(Engine::awaited).is_empty()
+    }
+
+    fn reasons_of_cluster(&self) -> Vec<NotReady> {
         let now = self.runtime.clock().now();
         let voters = self.read_engine(|engine| engine.voters(now));
         let mut reasons = Vec::new();
@@ -222,16 +271,7 @@ impl Core {
         } else if let Some(left) = voters.votes_in.filter(|left| !left.is_zero()) {
             reasons.push(NotReady::NotVoting { left });
         }
-
-        if self.blocked_for() >= BLOCKED_MAX {
-            reasons.push(NotReady::Blocked);
-        }
-
-        self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
-
-        let obstacle = self.reporters.obstacle();
-        reasons.extend(obstacle.as_ref().map(|_| NotReady::Unable));
-        Readiness { reasons, obstacle }
+        reasons
     }
 
     /// Why its roster keeps a node from serving. `connected` counts the node itself.

@@ -12,6 +12,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -82,6 +83,7 @@ impl Search {
     async fn repeat(&mut self) {
         let mut pause = ALONE_FIRST;
         let mut misses_member = false;
+        let mut is_first = true;
         loop {
             let found = self.ask().await;
             let Some(core) = self.core.upgrade() else { return };
@@ -90,6 +92,10 @@ impl Search {
                 Err(error) => Some(Failure::Source(error.to_string())),
             };
             self.note(failure);
+            if std::mem::take(&mut is_first) {
+                core.life.first_searches.fetch_sub(1, Ordering::Relaxed);
+                core.changed();
+            }
 
             let next = match (core.peers.has_member(), misses_member) {
                 (false, _) => pause.min(ALONE_MAX),

@@ -138,13 +138,12 @@ impl Candidate {
 
         let runtime = self.ctx.runtime().clone();
         let asked = runtime.clock().now();
-        let mut is_asked = false;
+        runtime.ask_to_end(&body.process, ExitReason::Shutdown);
         loop {
-            is_asked = is_asked || runtime.ask_to_end(&body.process, ExitReason::Shutdown);
             tokio::select! {
                 biased;
                 _ = body.process.join() => break,
-                paused = self.pause(ASK_AGAIN) => exit = exit.or(paused.err()),
+                paused = self.pause(LOOK_AGAIN) => exit = exit.or(paused.err()),
             }
             // A node that leaves has its own deadline, at which the body loses the name and is killed.
             if exit.is_some() && runtime.clock().now() >= asked + UNIQUE_GRACE {
@@ -225,5 +224,5 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// How long a node pauses after the body has ended on it. Other candidates need not.
 const RESTART_PAUSE: Duration = Duration::from_millis(200);
-/// How often a server with a full mailbox is asked to end.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+/// How often a candidate looks whether its body has used up its time to end.
+const LOOK_AGAIN: Duration = Duration::from_millis(50);

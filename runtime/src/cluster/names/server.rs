@@ -10,11 +10,10 @@ use regatta_proto::reason::ExitReason;
 
 use super::conflict::OnConflict;
 use super::exchange::REFRESH_MAX;
+use crate::actor::HolderFuture;
 use crate::actor::registry::GlobalUse;
-use crate::actor::{HolderFuture, ProcessHandle};
 use crate::cluster::core::Core;
 use crate::cluster::error::RegisterGlobalError;
-use crate::cluster::state::life::Stage;
 
 /// See [`Remote::register_server`](crate::actor::Remote::register_server).
 pub(crate) fn register_server(node: Weak<Core>, name: Name, server: Pid) -> HolderFuture {
@@ -30,13 +29,7 @@ pub(crate) fn register_server(node: Weak<Core>, name: Name, server: Pid) -> Hold
         if core.is_leaving() {
             return Err(ExitReason::Shutdown);
         }
-        let holder = holder.map_err(|error| ExitReason::custom(error.to_string()))?;
-        if holder == server
-            && let Some(server) = core.runtime.process(server)
-        {
-            core.stop_at_leave(server);
-        }
-        Ok(holder)
+        holder.map_err(|error| ExitReason::custom(error.to_string()))
     })
 }
 
@@ -69,30 +62,6 @@ impl Core {
                 return Ok(holder);
             }
         }
-    }
-
-    /// The peers free the name when this node leaves, so the server must end before that, as a unique process does.
-    fn stop_at_leave(&self, server: ProcessHandle) {
-        let runtime = self.runtime.clone();
-        let leaving = self.reached(Stage::Leaving);
-        let closing = self.reached(Stage::Closing);
-        let running = self.life.unique.clone();
-        running.send_modify(|count| *count += 1);
-
-        self.run_boxed(Box::pin(async move {
-            let stop = async {
-                leaving.await;
-                runtime.stop_global_server(&server, ExitReason::Shutdown);
-                closing.await;
-                runtime.kill(server.pid());
-            };
-            tokio::select! {
-                biased;
-                _ = server.join() => {}
-                () = stop => {}
-            }
-            running.send_modify(|count| *count -= 1);
-        }));
     }
 
     /// The process that has the name now. If that is `server`, it stops from now on if it loses the name.

@@ -33,8 +33,7 @@ impl ClusterNode {
     /// the next from being tried. `init` may take any time.
     ///
     /// The child is linked to its supervisor, which is also its parent if the factory has spawned it. So a server
-    /// that traps exits runs [`terminate`](crate::Server::terminate) and ends when its supervisor stops it, ends or
-    /// is cut off.
+    /// runs [`terminate`](crate::Server::terminate) and ends when its supervisor stops it or is cut off.
     ///
     /// In a split cluster, a child on the far side ends with [`ExitReason::NoConnection`] when its node gives up the
     /// connection. That can be some seconds after a replacement was started. If two must never run at the same time,

@@ -8,6 +8,8 @@ use regatta_proto::id::NodeName;
 /// A kind of problem. A node has at most one of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Concern {
+    /// A supervisor has given up, and nothing takes its place.
+    Application,
     /// A name was confirmed without a known size of the cluster.
     ConfirmedAlone,
     /// The node reaches no majority of the expected nodes.
@@ -42,6 +44,7 @@ impl Concern {
     /// The word with which `check` begins its evidence.
     pub(crate) const fn word(self) -> &'static str {
         match self {
+            Self::Application => "application",
             Self::ConfirmedAlone | Self::Minority => "quorum",
             Self::SocketBuffer => "socket",
             Self::CertificateRefused | Self::RevocationList | Self::OlderList | Self::IdentityFiles => {

@@ -1,7 +1,8 @@
 //! How far a node is on its way from start to end.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -33,6 +34,12 @@ pub(crate) struct Life {
     pub(crate) leave_deadline: Mutex<Option<Instant>>,
     /// Whether the node looks for others, and so is not meant to be alone.
     pub(crate) has_discovery: AtomicBool,
+    /// How many searches for other nodes are in their first round.
+    pub(crate) first_searches: AtomicUsize,
+    /// Whether it has found the peers that it is configured to have, and knows their names. Global starts wait for this.
+    pub(crate) has_joined: Progress<bool>,
+    /// Why an application has failed.
+    pub(crate) failure: OnceLock<String>,
     /// Whether it has been ready. From then on, the names of a new peer are not waited for.
     pub(crate) was_ready: AtomicBool,
     /// Whether `/ready` still waits for the program to say that it serves.
@@ -42,7 +49,7 @@ pub(crate) struct Life {
     /// Whether a simulation blocks them. The loop then runs no process either.
     #[cfg(feature = "instrument")]
     pub(crate) is_held: AtomicBool,
-    /// How many unique processes, and servers that were started under a global name, run here.
+    /// How many unique processes run here.
     pub(crate) unique: watch::Sender<usize>,
     /// The names of the unique processes.
     pub(crate) unique_names: Mutex<BTreeMap<Pid, Name>>,

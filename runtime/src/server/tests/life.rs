@@ -117,13 +117,17 @@ async fn a_server_that_traps_exits_terminates_for_its_node_and_handles_other_exi
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_trap_exits_is_not_terminated() {
-    let rt = Runtime::new();
-    let (server, mut notes) = clerk(&rt, false).await;
-    let process = rt.process(server.pid().expect("by pid")).expect("it lives");
-    rt.exit(process.pid(), ExitReason::Shutdown);
-    assert_eq!(process.join().await, ExitReason::Shutdown);
-    assert_eq!(notes.recv().await, None);
+async fn a_server_that_does_not_trap_exits_terminates_only_for_a_shutdown() {
+    for (reason, note) in
+        [(ExitReason::Shutdown, Some("terminate: shutdown")), (ExitReason::custom("broken"), None)]
+    {
+        let rt = Runtime::new();
+        let (server, mut notes) = clerk(&rt, false).await;
+        let process = rt.process(server.pid().expect("by pid")).expect("it lives");
+        rt.exit(process.pid(), reason.clone());
+        assert_eq!(process.join().await, reason);
+        assert_eq!(notes.recv().await.as_deref(), note);
+    }
 }
 
 #[tokio::test]

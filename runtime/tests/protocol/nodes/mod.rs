@@ -7,6 +7,7 @@ mod processes;
 mod world;
 
 mod access;
+mod applications;
 mod attach;
 mod calls;
 mod children;

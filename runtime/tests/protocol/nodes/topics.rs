@@ -1,11 +1,12 @@
 //! Subscribers of a topic come and go on two nodes, and one falls behind.
 
+use regatta::Limits;
 use regatta::actor::GroupSendReport;
 use regatta::topic::{Subscription, Topic};
 use tokio::time::timeout;
 
 use super::processes::idle;
-use super::world::{calm, ms, seeded};
+use super::world::{addr, calm, connect, ms, seeded};
 
 #[test]
 fn a_topic_reaches_each_subscriber_and_counts_them() {
@@ -80,6 +81,53 @@ fn a_slow_subscriber_keeps_the_latest_1024_events_until_the_shutdown() {
             assert_eq!(slow.recv().await, None, "an event after the shutdown");
         });
     }
+}
+
+#[test]
+fn a_node_that_takes_nothing_loses_events_counted_and_delays_no_other() {
+    seeded(async |_, world| {
+        let limits = Limits { queue_bytes_high: 64 << 10, ..Limits::default() };
+        let publisher = world.node_with("publisher", |it| it.limits(limits));
+        let topic = Topic::<String>::new("news").expect("a name");
+        let nodes = ["healthy", "stuck"].map(|name| world.node(name));
+        let mut subscriptions = nodes.each_ref().map(|node| topic.subscribe(node.runtime()));
+        for node in &nodes {
+            connect(node, &publisher).await;
+        }
+        world.network.cut_off(addr(&nodes[1]));
+
+        let mut failed = 0;
+        for _ in 0..150 {
+            let event = "x".repeat(20_000);
+            let served = async {
+                failed += topic.publish(publisher.runtime(), &event).await.expect("it is sent").failed;
+                subscriptions[0].recv().await
+            };
+            assert_eq!(timeout(ms(100), served).await, Ok(Some(event)));
+        }
+        assert!(failed > 0);
+        assert_eq!(publisher.runtime().stats().dropped_overflow, failed as u64);
+    });
+}
+
+#[test]
+fn without_the_mesh_an_event_arrives_or_counts_as_failed() {
+    seeded(async |_, world| {
+        let [seed, publisher, subscriber] =
+            ["seed", "publisher", "subscriber"].map(|name| world.node_with(name, |it| it.connect_all(false)));
+        let topic = Topic::<u32>::new("news").expect("a name");
+        let mut subscription = topic.subscribe(subscriber.runtime());
+        connect(&subscriber, &seed).await;
+        connect(&publisher, &seed).await;
+
+        let mut outcomes = Vec::new();
+        for event in 0..3 {
+            let failed = topic.publish(publisher.runtime(), &event).await.expect("it is sent").failed;
+            calm().await;
+            outcomes.push((failed, events(&mut subscription).await));
+        }
+        assert_eq!(outcomes, [(1, vec![]), (0, vec![1]), (0, vec![2])]);
+    });
 }
 
 #[test]

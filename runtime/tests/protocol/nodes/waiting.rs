@@ -147,7 +147,7 @@ fn a_refused_start_names_the_winner_of_a_race() {
 }
 
 #[test]
-fn a_global_server_ends_before_its_node_has_left_and_its_supervisor_runs_on() {
+fn a_global_server_ends_before_its_node_has_left_and_a_stand_by_takes_over() {
     for is_graceful in [true, false] {
         seeded(async |_, world| {
             let (here, there) = world.pair().await;
@@ -166,7 +166,8 @@ fn a_global_server_ends_before_its_node_has_left_and_its_supervisor_runs_on() {
             assert_eq!(*ends.lock(), [ExitReason::Shutdown]);
 
             sleep(ms(600)).await;
-            assert_eq!([running(&here, &first).await, running(&there, &second).await], [0, 1]);
+            assert!(!here.runtime().is_alive(first.pid().expect("it was started here")));
+            assert_eq!(running(&there, &second).await, 1);
         });
     }
 }

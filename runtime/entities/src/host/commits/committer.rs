@@ -106,11 +106,11 @@ impl Committer {
     }
 }
 
-/// Publishes events in the order of their commits. This may wait for a slow node, which commits must not.
+/// Publishes events in the order of their commits. A slow node loses them, and delays no other.
 pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec<Event>, Ticket)>) {
     while let Some((events, ticket)) = committed.recv().await {
         for (group, event) in events {
-            ctx.send_group(group, event).await;
+            ctx.runtime().try_send_group(group, event);
         }
 
         // Timers wait for their events, so a wake-up may have been refused since the commit.

@@ -89,6 +89,14 @@ impl Members {
         true
     }
 
+    /// Members that this node has never been connected to, and dials only on demand.
+    pub(crate) fn on_demand(&self) -> Vec<NodeId> {
+        let is_on_demand = |entry: &&Entry| {
+            entry.status == MemberStatus::Discovered && !connects_by_default(self.dials_all, entry)
+        };
+        self.entries.values().filter(is_on_demand).map(|entry| entry.id.clone()).collect()
+    }
+
     /// Members that this node connects to by default and has never been connected to, until the first dial
     /// has ended.
     pub(crate) fn first_dials(&self) -> impl Iterator<Item = Incarnation> {

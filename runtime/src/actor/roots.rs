@@ -1,0 +1,107 @@
+//! The roots of a runtime's supervision trees, and the order in which they stop.
+//!
+//! A *root* is a supervisor, a global server or the child of another node's supervisor that has no such process above it. What
+//! is started later may depend on what runs already, so roots stop latest first, as the applications of OTP do.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use regatta_proto::reason::ExitReason;
+
+use super::cell::{ENDS_WITH_NODE, HAS_STARTED, IS_SERVER, IS_SUPERVISOR, ProcessCell};
+use super::process::ProcessHandle;
+use super::relations::Link;
+use super::runtime::Runtime;
+use super::{exit, links};
+
+/// Which roots to stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Roots {
+    /// Those with a server that another node will take over, and all later ones.
+    ToHandOver,
+    All,
+    /// The supervisors alone.
+    Supervisors,
+}
+
+impl Runtime {
+    /// Stops roots, and returns when none is left that ran at the call.
+    pub(crate) async fn stop_roots(&self, which: Roots) {
+        let last = self.inner.table.reserved();
+        // A root may leave processes behind that are roots from then on.
+        loop {
+            let mut roots = self.roots(which);
+            roots.retain(|root| root.serial() <= last);
+            if roots.is_empty() {
+                return;
+            }
+
+            // A thousand rooms must not wait for each other, so servers between two supervisors stop together.
+            let together = |one: &Arc<ProcessCell>, other: &Arc<ProcessCell>| {
+                !one.has(IS_SUPERVISOR) && !other.has(IS_SUPERVISOR)
+            };
+            for batch in roots.chunk_by(together).rev() {
+                let batch = Vec::from_iter(batch.iter().map(|cell| ProcessHandle { cell: cell.clone() }));
+                batch.iter().for_each(|root| self.ask_to_end(root, ExitReason::Shutdown));
+                for root in batch {
+                    root.join().await;
+                }
+            }
+        }
+    }
+
+    /// In the order of their start.
+    pub(crate) fn roots(&self, which: Roots) -> Vec<Arc<ProcessCell>> {
+        let kinds = if which == Roots::Supervisors { IS_SUPERVISOR } else { IS_SUPERVISOR | ENDS_WITH_NODE };
+        let mut roots = BTreeMap::new();
+        let mut first_to_hand_over = u64::MAX;
+        self.inner.table.scan(|_, cell| cell.has(kinds), &mut |cell| {
+            let ancestors =
+                std::iter::successors(self.linked_parent(&cell), |below| self.linked_parent(below));
+            let root = ancestors.filter(|above| above.has(kinds)).last().unwrap_or_else(|| cell.clone());
+            if cell.has(ENDS_WITH_NODE) && cell.has(IS_SERVER) {
+                first_to_hand_over = first_to_hand_over.min(root.serial());
+            }
+            roots.insert(root.serial(), root);
+        });
+
+        let first = if which == Roots::ToHandOver { first_to_hand_over } else { 0 };
+        roots.split_off(&first).into_values().collect()
+    }
+
+    /// Asks a process to end. A server first handles the requests that it has, and runs `terminate`.
+    pub(crate) fn ask_to_end(&self, process: &ProcessHandle, reason: ExitReason) {
+        let cell = &process.cell;
+        if cell.has(IS_SERVER) {
+            let wakeup = cell.lock().stop_in_order(cell, reason);
+            wakeup.run();
+        } else {
+            exit::take_exit(cell, self.node_pid(), reason);
+        }
+    }
+
+    /// Stops the servers that an ending server has started with a link, latest first. Otherwise they would still be saving their
+    /// state when their parent's earlier siblings stop, or when its successor starts.
+    pub(crate) async fn stop_linked_servers(&self, parent: &Arc<ProcessCell>) {
+        let links = parent.lock().relations_if_any().map(|my| my.links.clone()).unwrap_or_default();
+        for (pid, link) in links.into_iter().rev() {
+            let is_child =
+                |cell: &Arc<ProcessCell>| cell.has(HAS_STARTED) && cell.meta.parent == parent.serial();
+            let Some(cell) = self.local(pid).filter(|cell| link == Link::Active && is_child(cell)) else {
+                continue;
+            };
+
+            let child = ProcessHandle { cell };
+            self.ask_to_end(&child, ExitReason::Shutdown);
+            child.join().await;
+        }
+    }
+
+    /// A parent on this node whose end would reach the process.
+    fn linked_parent(&self, cell: &Arc<ProcessCell>) -> Option<Arc<ProcessCell>> {
+        // A parent is older than its child, which also ends every walk upwards.
+        let parent =
+            self.parent(cell).filter(|parent| parent.serial() < cell.serial() && links::has(cell, *parent));
+        self.local(parent?)
+    }
+}

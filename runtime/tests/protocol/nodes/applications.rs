@@ -1,0 +1,334 @@
+//! A supervision tree is tied to the start, the readiness and the end of its node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use regatta::attach::GetHealth;
+use regatta::cluster::{NotReady, StaticSeeds};
+use regatta::prelude::*;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::processes::{Log, Recorder};
+use super::world::{World, addr, calm, connect, ms, seeded};
+
+const LONG: Duration = Duration::from_secs(25);
+
+/// A server that counts in memory, and saves its count only in `terminate`. It does not trap exits.
+#[derive(Clone)]
+struct Part {
+    name: String,
+    diary: Log<String>,
+    saved: Arc<AtomicU64>,
+    count: u64,
+    /// A global server that `terminate` calls.
+    needs: Option<&'static str>,
+    /// A supervisor that `init` starts with a link.
+    pool: Option<SupervisorSpec>,
+}
+
+impl Part {
+    fn new(name: &str, diary: &Log<String>) -> Self {
+        Self {
+            name: name.to_owned(),
+            diary: diary.clone(),
+            saved: Arc::default(),
+            count: 0,
+            needs: None,
+            pool: None,
+        }
+    }
+
+    fn local(self) -> ChildSpec {
+        ChildSpec::server::<Self>(self.name.clone(), ServerOptions::named(&self.name), move || self.clone())
+    }
+
+    fn global(self) -> ChildSpec {
+        ChildSpec::global_server::<Self>(self.name.clone(), ServerOptions::default(), move || self.clone())
+    }
+}
+
+impl Server for Part {
+    type Args = Self;
+    type Call = ();
+    type Reply = ();
+    /// It panics.
+    type Cast = ();
+
+    async fn init(part: Self, ctx: &mut Context) -> Result<Self, ExitReason> {
+        if let Some(pool) = part.pool.clone() {
+            ctx.start_link::<Supervisor>(pool).await.expect("the pool starts");
+        }
+        part.diary.push(format!("+{}", part.name));
+        Ok(Self { count: part.saved.load(SeqCst), ..part })
+    }
+
+    async fn call(&mut self, (): (), caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        self.count += 1;
+        caller.reply(());
+        Next::Continue
+    }
+
+    async fn cast(&mut self, (): (), _: &mut Context) -> Next {
+        panic!("a bad request")
+    }
+
+    async fn terminate(&mut self, _: &ExitReason, ctx: &mut Context) {
+        sleep(ms(100)).await;
+        if let Some(other) = self.needs {
+            ctx.call(&global(other), ()).await.expect("the other server still runs");
+        }
+        self.saved.store(self.count, SeqCst);
+        self.diary.push(format!("-{}", self.name));
+    }
+}
+
+fn global(name: &str) -> ServerRef<Part> {
+    ServerRef::global(name).expect("a name")
+}
+
+fn tree(strategy: Strategy, children: impl IntoIterator<Item = ChildSpec>) -> SupervisorSpec {
+    children.into_iter().fold(SupervisorSpec::new(strategy), SupervisorSpec::child)
+}
+
+async fn start(node: &ClusterNode, spec: SupervisorSpec) -> ServerRef<Supervisor> {
+    node.runtime().start::<Supervisor>(spec).await.expect("the tree starts")
+}
+
+#[test]
+fn each_way_out_stops_trees_in_reverse_order_and_lets_each_server_finish() {
+    let ways_out: [fn(&ClusterNode); 3] = [
+        |node| drop(node.leave(LONG)),
+        ClusterNode::shutdown,
+        |node| {
+            let runtime = node.runtime().clone();
+            tokio::spawn(async move { runtime.shutdown().await });
+        },
+    ];
+    for way_out in ways_out {
+        seeded(async |_, world| {
+            let (here, there) = world.pair().await;
+            let diary = Log::default();
+            let part = |name| Part::new(name, &diary);
+            start(&there, tree(Strategy::OneForOne, [part("far").global()])).await;
+
+            start(&here, tree(Strategy::OneForOne, [Part { needs: Some("far"), ..part("base") }.local()]))
+                .await;
+            let pool =
+                Some(tree(Strategy::OneForOne, [Part { needs: Some("store"), ..part("worker") }.local()]));
+            let inner = tree(Strategy::OneForAll, [Part { pool, ..part("manager") }.local()]);
+            let leader = Part { needs: Some("store"), ..part("leader") };
+            let children = [part("store").global(), ChildSpec::supervisor("inner", inner), leader.global()];
+            start(&here, tree(Strategy::RestForOne, children)).await;
+            diary.take();
+
+            way_out(&here);
+            sleep(ms(3_000)).await;
+            assert_eq!(diary.take(), ["-leader", "-manager", "-worker", "-store", "-base"]);
+        });
+    }
+}
+
+#[test]
+fn rolls_of_a_store_and_a_leader_lose_no_acknowledged_write() {
+    for callers in [1, 20] {
+        seeded(async |_, world| {
+            let diary = Log::default();
+            let leader = Part { needs: Some("store"), ..Part::new("leader", &diary) };
+            let saved = leader.saved.clone();
+            let spec = tree(Strategy::RestForOne, [Part::new("store", &diary).global(), leader.global()]);
+            let front = world.node("front");
+            let join = async |world: &mut World, name: &str| {
+                let node = world.node_with(name, |it| it.discovery(StaticSeeds(vec![addr(&front)])));
+                start(&node, spec.clone()).await;
+                node
+            };
+
+            let acknowledged = AtomicU64::new(0);
+            let call = async || loop {
+                match front.runtime().call(&global("leader"), ()).await {
+                    Ok(()) => drop(acknowledged.fetch_add(1, SeqCst)),
+                    Err(error) => assert!(!error.may_have_happened(), "{error}"),
+                }
+                sleep(ms(100)).await;
+            };
+            let roll = async {
+                let mut old = join(world, "n0").await;
+                for number in 1..=3 {
+                    sleep(ms(1_500)).await;
+                    let new = join(world, &format!("n{number}")).await;
+                    assert!(std::mem::replace(&mut old, new).leave(LONG).await.is_complete());
+                }
+                sleep(ms(1_500)).await;
+                old.leave(LONG).await;
+            };
+            tokio::select! {
+                biased;
+                () = roll => {}
+                _ = join_all((0..callers).map(|_| call())) => {}
+            }
+
+            assert_eq!(diary.take(), ["+store", "+leader", "-leader", "-store"].repeat(4));
+            assert!(saved.load(SeqCst) > 20 * callers);
+            assert_eq!(saved.load(SeqCst), acknowledged.load(SeqCst));
+        });
+    }
+}
+
+#[test]
+fn servers_that_lose_their_names_together_finish_in_a_tree() {
+    seeded(async |_, world| {
+        let nodes = ["first", "second"].map(|name| world.node(name));
+        let diary = Log::default();
+        for node in &nodes {
+            start(
+                node,
+                tree(Strategy::RestForOne, ["store", "leader"].map(|it| Part::new(it, &diary).global())),
+            )
+            .await;
+            calm().await;
+        }
+        diary.take();
+
+        connect(&nodes[0], &nodes[1]).await;
+        sleep(ms(2_000)).await;
+        let mut ends = diary.take();
+        ends.sort();
+        assert_eq!(ends, ["-leader", "-store"]);
+    });
+}
+
+#[test]
+fn a_remote_child_has_ended_before_its_successor_starts() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        for node in [&here, &there] {
+            let part = Part::new(node.name(), &diary);
+            node.register_spawnable("part", move |runtime, _| {
+                runtime.spawn_server::<Part>(ServerOptions::default(), part.clone()).pid()
+            });
+        }
+        let child = here.remote_child("part", ["there", "here"], "part", Vec::new());
+        start(&here, tree(Strategy::OneForOne, [child]).intensity(0, LONG)).await;
+
+        there.leave(LONG).await;
+        calm().await;
+        assert_eq!(diary.take(), ["+there", "-there", "+here"]);
+    });
+}
+
+#[test]
+fn a_remote_child_finishes_when_its_supervisor_is_lost() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        let part = Part::new("part", &diary);
+        there.register_spawnable("part", move |runtime, _| {
+            runtime.spawn_server::<Part>(ServerOptions::default(), part.clone()).pid()
+        });
+        start(&here, tree(Strategy::OneForOne, [here.remote_child("part", ["there"], "part", Vec::new())]))
+            .await;
+
+        world.network.cut_off(addr(&here));
+        sleep(LONG).await;
+        assert_eq!(diary.take(), ["+part", "-part"]);
+    });
+}
+
+#[test]
+fn a_busy_tree_still_has_time_for_terminate() {
+    seeded(async |_, world| {
+        let node = world.node("alone");
+        let diary = Log::default();
+        let busy = ChildSpec::process("busy", |ctx| async move {
+            let _unread = ctx.try_send(ctx.pid(), "work");
+            std::future::pending::<()>().await;
+        });
+        start(&node, tree(Strategy::OneForOne, [Part::new("store", &diary).local(), busy])).await;
+
+        assert!(node.leave(ms(2_000)).await.is_complete());
+        assert_eq!(diary.take(), ["+store", "-store"]);
+    });
+}
+
+#[test]
+fn a_global_start_waits_for_the_peers_and_a_local_child_does_not() {
+    seeded(async |_, world| {
+        let diary = Log::default();
+        let part = |name| Part::new(name, &diary);
+        let old = world.node("old");
+        start(&old, tree(Strategy::OneForOne, [part("leader").global(), part("room").global()])).await;
+        diary.take();
+
+        let new = world.node_with("new", |it| it.expect_nodes(2));
+        let supervisor =
+            start(&new, tree(Strategy::OneForOne, [part("leader").global(), part("local").local()])).await;
+        let starts = async {
+            let alone = new.runtime().start_global::<Part>("room", ServerOptions::default(), part("room"));
+            tokio::join!(alone, supervisor.start_child(new.runtime(), part("later").global()))
+        };
+        let mut starts = std::pin::pin!(starts);
+        assert!(timeout(LONG, &mut starts).await.is_err());
+        assert_eq!(diary.take(), ["+local"]);
+
+        connect(&new, &old).await;
+        let (room, later) = starts.await;
+        assert!(matches!(room, Err(regatta::server::StartError::Taken { .. })) && later.is_ok());
+        sleep(ms(2_000)).await;
+        assert_eq!(diary.take(), ["+later"]);
+    });
+}
+
+#[test]
+fn the_first_node_goes_on_once_its_seeds_have_not_answered() {
+    seeded(async |_, world| {
+        let seeds = StaticSeeds(vec![world.address()]);
+        let node = world.node_with("first", |it| it.discovery(seeds));
+        let begun = Instant::now();
+        let leader = Part::new("leader", &Log::default());
+        node.runtime()
+            .start_global::<Part>("leader", ServerOptions::default(), leader)
+            .await
+            .expect("it starts");
+        assert!((ms(2_900)..ms(3_500)).contains(&begun.elapsed()), "{:?}", begun.elapsed());
+    });
+}
+
+#[test]
+fn a_supervisor_that_gives_up_fails_its_node_unless_it_is_observed() {
+    for observer in ["none", "link", "monitor", "join"] {
+        seeded(async |_, world| {
+            let node = world.node("alone");
+            let runtime = node.runtime();
+            let spec = tree(Strategy::OneForOne, [Part::new("leader", &Log::default()).global()]);
+            let supervisor = start(&node, spec).await.pid().expect("it was started here");
+            let recorder = Recorder::start(runtime).pid;
+            let process = runtime.process(supervisor).expect("it runs");
+            match observer {
+                "link" => assert!(runtime.link(recorder, supervisor)),
+                "monitor" => assert!(runtime.monitor(recorder, supervisor).is_some()),
+                "join" => drop(tokio::spawn(async move { process.join().await })),
+                _ => {}
+            }
+
+            for _ in 0..2 {
+                assert!(node.ready().await.is_ready());
+                runtime.cast(&global("leader"), ()).await.expect("it runs");
+                calm().await;
+            }
+            assert!(!runtime.is_alive(supervisor));
+
+            let readiness = node.ready().await;
+            let health =
+                node.attach().ask("alone", &GetHealth::default()).await.expect("it answers itself").reply;
+            let says_why = |text: &str| text.contains("`leader`") && text.contains("a bad request");
+            let signs = [
+                readiness.reasons() == [NotReady::Failed] && says_why(&readiness.to_string()),
+                health.concerns.iter().any(|it| it.kind == "application" && says_why(&it.text)),
+            ];
+            assert_eq!(signs, [observer == "none"; 2], "{observer}: {readiness}");
+        });
+    }
+}

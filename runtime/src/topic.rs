@@ -17,7 +17,6 @@ use tokio::sync::mpsc;
 use crate::actor::refusals::Refusal;
 use crate::actor::{
     Context, GroupSendReport, MailboxLimits, OverflowPolicy, ProcessHandle, Received, Runtime, SpawnOptions,
-    send_budget,
 };
 use crate::server::{Codec, CodecError, Message};
 
@@ -59,7 +58,7 @@ impl<T: Message> Topic<T> {
         &self.name
     }
 
-    /// Sends an event to all subscribers, as [`Runtime::try_send_group`] does. So a slow node loses events, and delays no other.
+    /// Sends an event to all subscribers, as [`Runtime::publish`] does. So a slow node loses events, and delays no other.
     ///
     /// # Errors
     /// The event cannot be encoded, and was not sent.
@@ -69,12 +68,7 @@ impl<T: Message> Topic<T> {
         event: &T,
     ) -> impl Future<Output = Result<GroupSendReport, CodecError>> + Send + use<'a, T> {
         let message = self.encode(event);
-        async move {
-            let message = message?;
-            // A publisher in a loop must let the network and the subscribers run.
-            send_budget::spend(message.len()).await;
-            Ok(runtime.try_send_group(&self.name, message))
-        }
+        async move { Ok(runtime.publish(&self.name, message?).await) }
     }
 
     /// The message that [`publish`](Self::publish) sends to the group.

@@ -16,7 +16,6 @@ mod cluster {
     mod client;
     mod codec;
     mod confirmed;
-    mod conflict;
     mod delivery;
     mod detect;
     mod discovery;

@@ -68,7 +68,6 @@ fn earlier_paths_name_the_same_types() {
         cluster::certificate::CertificateError => cluster::CertificateError,
         cluster::certificate::PeerCertificate => cluster::PeerCertificate,
         cluster::confirmed::Quorum => cluster::Quorum,
-        cluster::conflict::OnConflict => cluster::OnConflict,
         cluster::discovery::StaticSeeds => cluster::StaticSeeds,
         cluster::error::NodeSendError => SendError,
         cluster::events::LinkEnd => cluster::DisconnectReason,

@@ -12,7 +12,7 @@ use regatta::net::TcpMode;
 use regatta::{Bytes, ClusterCa, Identity, Incarnation, Limits, NodeId};
 use regatta_proto::engine::{AddressFamilies, ConfirmRequest, EngineConfig, MembershipConfig, RawConnection};
 use regatta_proto::host::Event;
-use regatta_proto::registry::{ConflictPolicy, Quorum};
+use regatta_proto::registry::Quorum;
 use regatta_proto::signal::{Signal, Target};
 use regatta_proto::testing::Mesh;
 use regatta_proto::wire::control::Control;
@@ -73,12 +73,11 @@ pub(crate) fn frames(input: &[u8]) {
 pub(crate) fn control(input: &[u8]) {
     let decode = |(action, data)| Some((action, Control::decode(data).ok()?.body?));
     let Some(messages) = records(input).map(decode).collect::<Option<Vec<_>>>() else { return };
-    let (mut mesh, policy) = (connected(3), ConflictPolicy::default());
+    let mut mesh = connected(3);
     let name = "leader".parse().unwrap();
-    let request =
-        ConfirmRequest { call: 1, name, serial: 1, quorum: Quorum::Majority, policy, deadline: 4 * LEASE };
+    let request = ConfirmRequest { call: 1, name, serial: 1, quorum: Quorum::Majority, deadline: 4 * LEASE };
     mesh.act(A, |now, engine, host| engine.confirm(now, request, host));
-    mesh.act(A, |now, engine, host| engine.register(now, "plain".parse().unwrap(), 2, policy, host)).unwrap();
+    mesh.act(A, |now, engine, host| engine.register(now, "plain".parse().unwrap(), 2, host)).unwrap();
     assert!(mesh.run_until(4 * LEASE, |mesh| mesh.nodes[B].engine.owner("leader").is_some()));
     let holder = mesh.nodes[A].engine.owner("leader");
     for (action, body) in messages {

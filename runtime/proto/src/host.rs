@@ -14,7 +14,7 @@ use crate::access::{Denial, Principal};
 use crate::connection::budget::SendBudget;
 use crate::connection::close::DisconnectReason;
 use crate::id::{Name, NodeId, NodeName, Pid, Reference};
-use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner};
+use crate::registry::{ConfirmError, FencingToken, Owner};
 use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::mark::Mark;
@@ -339,31 +339,6 @@ pub enum Event {
         serial: u64,
         /// The new owner.
         winner: Owner,
-        /// The conflict policy of the withdrawn claim.
-        policy: ConflictPolicy,
-    },
-    /// Another node claimed a name that a local process holds and keeps. Reported once per claim.
-    NameKept {
-        /// The name.
-        name: Name,
-        /// Serial of the local process.
-        serial: u64,
-        /// The process that lost.
-        loser: Owner,
-        /// The conflict policy of the local claim.
-        policy: ConflictPolicy,
-    },
-    /// Another node claimed a name that a local process holds, and the program is to decide which claim
-    /// stays. Decide with [`Engine::resolve`](crate::engine::Engine::resolve). Reported once per claim.
-    NameConflict {
-        /// The name.
-        name: Name,
-        /// Serial of the local process.
-        serial: u64,
-        /// The other claimant.
-        other: Owner,
-        /// When the other claim was made; identifies it in the decision.
-        claimed_at: u64,
     },
     /// An attempt to have a name confirmed ended.
     ConfirmEnded {
@@ -380,8 +355,6 @@ pub enum Event {
         serial: u64,
         /// The token under which it was confirmed.
         token: FencingToken,
-        /// The conflict policy of the withdrawn claim.
-        policy: ConflictPolicy,
     },
     /// A peer asks for a process from a factory. Reply with
     /// [`Outgoing::spawn_reply`](crate::connection::outgoing::Outgoing::spawn_reply).

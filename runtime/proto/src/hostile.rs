@@ -178,8 +178,7 @@ impl Hostile {
             0 | 1 => ControlBody::Names(self.names()),
             2 | 3 => ControlBody::Members(control::Members { members: self.some(Self::member) }),
             4 => ControlBody::Connections(self.connections()),
-            5 => ControlBody::NamesRequest(control::NamesRequest {}),
-            6 => ControlBody::Yielded(control::Yielded { claim: self.some(Self::claim).pop() }),
+            5 | 6 => ControlBody::NamesRequest(control::NamesRequest {}),
             7 => ControlBody::Ballots(control::Ballots {
                 released: self
                     .some(|this| control::Released { name: this.name().to_string(), token: this.token() }),

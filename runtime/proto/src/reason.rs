@@ -34,6 +34,18 @@ impl ExitReason {
         Self::Custom(payload.as_ref().into())
     }
 
+    /// The reason of a process that has lost a global or confirmed name: the custom reason `global name lost`.
+    #[must_use]
+    pub fn name_lost() -> Self {
+        Self::custom(NAME_LOST)
+    }
+
+    /// Whether this is [`name_lost`](Self::name_lost).
+    #[must_use]
+    pub fn is_name_lost(&self) -> bool {
+        matches!(self, Self::Custom(text) if **text == *NAME_LOST.as_bytes())
+    }
+
     /// The length of its text or payload, in bytes.
     #[must_use]
     pub fn payload_len(&self) -> usize {
@@ -59,6 +71,8 @@ impl ExitReason {
         matches!(self, Self::Normal | Self::Shutdown)
     }
 }
+
+const NAME_LOST: &str = "global name lost";
 
 /// As it would be derived, but with a payload as a byte string: panics and findings show this.
 impl fmt::Debug for ExitReason {

@@ -134,18 +134,3 @@ pub enum ClaimError {
         max: usize,
     },
 }
-
-/// What happens when two nodes have registered the same name. Each registration has its own policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ConflictPolicy {
-    /// The process that loses the name is killed.
-    KillLoser,
-    /// The process that loses the name is notified.
-    #[default]
-    NotifyLoser,
-    /// Both processes are notified.
-    NotifyBoth,
-    /// The program on the winner's node decides which process keeps the name, if both registrations have this
-    /// policy; otherwise the earlier one wins. The loser is notified.
-    Resolve,
-}

@@ -462,6 +462,15 @@ impl Context {
         .await;
     }
 
+    /// The process is a server that has dropped a message of bytes.
+    pub(crate) fn note_ignored_message(&self) {
+        let before =
+            self.cell().lock().relations_mut().map(|my| std::mem::replace(&mut my.ignores_messages, true));
+        if before == Some(false) {
+            tracing::warn!(pid = %self.pid(), "a server drops messages of bytes; call it or cast to it, or implement its `info`");
+        }
+    }
+
     /// The body is over. Whatever it drops from now on is dropped because its process ends.
     pub(crate) fn ends(&self) {
         self.cell().set(ENDING);

@@ -27,7 +27,7 @@ pub struct RuntimeStats {
     /// Messages refused so far by full mailboxes. Their local senders got an error.
     pub refused_full: u64,
     /// Messages dropped so far by the overflow policies of full mailboxes, whose senders were not told, and by
-    /// [`Runtime::try_send_group`] for slow nodes.
+    /// [`Runtime::publish`] for slow nodes.
     pub dropped_overflow: u64,
     /// Messages so far to processes or names that did not exist. Their local senders got an error.
     pub refused_no_proc: u64,

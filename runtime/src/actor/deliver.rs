@@ -15,7 +15,6 @@ use super::mailbox::{Envelope, Other};
 use super::pending_calls::CallEnd;
 use super::process::ProcessHandle;
 use super::propagation::Traced;
-use super::received::Received;
 use super::refusals::Refusal;
 use super::remote_request::RemoteRequest;
 use super::runtime::Runtime;
@@ -148,13 +147,6 @@ impl Runtime {
         let is_linked = || self.inner.table.find(target).is_some_and(|cell| links::has(&cell, sender));
         if !(matches!(answer, Signal::LinkExit(_)) && is_linked()) {
             self.signal(target, sender, answer);
-        }
-    }
-
-    /// Delivers a notification of the node to a local process.
-    pub(crate) fn notify(&self, pid: Pid, what: Received) {
-        if let Some(cell) = self.local(pid) {
-            exit::tell(&cell, what);
         }
     }
 

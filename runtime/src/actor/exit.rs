@@ -77,9 +77,10 @@ fn take_stop_request(cell: &Arc<ProcessCell>, state: &mut State, from: Pid, reas
     if !cell.has(TRAPS_EXITS) {
         return state.stop_in_order(cell, reason);
     }
-    // A handler that traps exits may be waiting for this signal.
-    cell.set(TAKES_NO_REQUESTS);
-    state.push_signal(cell, Received::Exit { from, reason })
+    // A handler that traps exits may be waiting for this signal. If it takes the signal, the request behind it ends the server.
+    let first = state.push_signal(cell, Received::Exit { from, reason: reason.clone() });
+    let second = state.stop_in_order(cell, reason);
+    if matches!(first, Wakeup::None) { second } else { first }
 }
 
 /// Ends the process, whether it traps exits or not. Returns whether it was alive.
@@ -100,12 +101,6 @@ pub(crate) fn take_down(cell: &Arc<ProcessCell>, pid: Pid, reference: Reference,
     let wakeup =
         if gate { state.push_signal(cell, Received::Down { reference, pid, reason }) } else { Wakeup::None };
     drop(state);
-    wakeup.run();
-}
-
-/// Delivers a notification of the node to the process, whatever the limits of its mailbox.
-pub(crate) fn tell(cell: &Arc<ProcessCell>, what: Received) {
-    let wakeup = cell.lock().push_signal(cell, what);
     wakeup.run();
 }
 

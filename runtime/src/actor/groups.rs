@@ -175,12 +175,12 @@ impl Runtime {
     /// [`send_group`](Self::send_group) that waits for no node. A node for which too much is queued loses the message, so that it
     /// does not hold up the others. The report counts it as failed, and so does
     /// [`RuntimeStats::dropped_overflow`](super::RuntimeStats::dropped_overflow).
-    pub fn try_send_group(&self, group: impl AsRef<str>, payload: impl Into<Bytes>) -> GroupSendReport {
-        let Ok(name) = Name::new(group) else { return GroupSendReport::default() };
-        let payload = payload.into();
-        let (mut report, nodes) = self.send_to_local_members(&name, &payload);
+    pub async fn publish(&self, name: &Name, payload: Bytes) -> GroupSendReport {
+        // A publisher in a loop must let the network and the subscribers run.
+        send_budget::spend(payload.len()).await;
+        let (mut report, nodes) = self.send_to_local_members(name, &payload);
 
-        let busy = self.send_to_nodes(self.sender(), &name, &payload, nodes, &mut report).len();
+        let busy = self.send_to_nodes(self.sender(), name, &payload, nodes, &mut report).len();
         if busy > 0 {
             report.failed += busy;
             self.inner.drops.overflow.fetch_add(busy as u64, Ordering::Relaxed);

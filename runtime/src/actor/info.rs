@@ -67,6 +67,8 @@ pub struct ProcessInfo {
     pub age: Duration,
     /// The call whose reply it waits for. Of several calls at the same time, this is one.
     pub waits_for: Option<CallInfo>,
+    /// Whether it is a server that has dropped a message of bytes, because it does not implement `info`.
+    pub ignores_messages: bool,
 }
 
 /// Entries of the mailboxes of a runtime.
@@ -195,6 +197,7 @@ pub(crate) fn look(cell: &ProcessCell, max: usize) -> Option<ProcessInfo> {
         initial_call: (cell.meta.initial_call)(),
         age: Duration::from_nanos(cell.runtime().age().saturating_sub(cell.meta.spawned_at)),
         waits_for: None,
+        ignores_messages: relations.is_some_and(|relations| relations.ignores_messages),
     };
     if let Some(relations) = relations {
         info.label.clone_from(&relations.label);

@@ -44,6 +44,7 @@
 // | `call_stats`, `refusals` | counting calls; counting and logging the typed messages that are refused |
 // | `remote`, `deliver`, `hold` | signals to and from other nodes, and remote spawns |
 // | `wind_down` | taking no new work, and knowing when the rest is done |
+// | `roots` | the tops of the supervision trees, and the order in which they stop |
 // | `foreign` | catching the panics of closures, destructors and wakers of the program |
 // | `current` | which process a thread polls |
 // | `models` | what the model checker runs |

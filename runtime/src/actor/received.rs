@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use regatta_proto::id::{Incarnation, Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
-use regatta_proto::registry::FencingToken;
 
 /// An entry of a process's mailbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,15 +26,6 @@ pub enum Received {
         /// Its exit reason.
         reason: ExitReason,
     },
-    /// Another node has registered a global name that this process has.
-    NameConflict {
-        /// The name.
-        name: Name,
-        /// The process of the other node.
-        other: Pid,
-        /// Whether this process keeps the name.
-        kept: bool,
-    },
     /// Processes joined a group that this process monitors.
     GroupJoined {
         /// The monitor, as returned by [`Context::monitor_group`](super::Context::monitor_group).
@@ -54,13 +44,6 @@ pub enum Received {
         /// Each process as many times as it has left.
         pids: Vec<Pid>,
     },
-    /// This process has lost a confirmed global name, because its node no longer reaches a majority.
-    NameLost {
-        /// The name.
-        name: Name,
-        /// The token that the process had with the name.
-        token: FencingToken,
-    },
 }
 
 impl Received {
@@ -68,11 +51,10 @@ impl Received {
     pub(super) fn bytes_from_peer(&self, here: Incarnation) -> u64 {
         let (cause, bytes) = match self {
             Self::Exit { from, reason } => (Some(from), reason.payload_len()),
-            Self::NameConflict { name, other, .. } => (Some(other), name.as_str().len()),
             Self::GroupJoined { pids, .. } | Self::GroupLeft { pids, .. } => {
                 (pids.first(), size_of_val(&pids[..]))
             }
-            Self::Message(_) | Self::Down { .. } | Self::NameLost { .. } => return 0,
+            Self::Message(_) | Self::Down { .. } => return 0,
         };
         // Besides its box, there is its place in the queue.
         if cause.is_some_and(|pid| pid.incarnation() != here) {

@@ -36,17 +36,24 @@ struct Entry {
 /// What a global name means to its process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GlobalUse {
+    /// The process is a starting server that has not won the name yet. The name does not resolve, and its loss fails the start.
+    Competing,
     /// The process has registered the name.
     Registered,
-    /// The process is a server that was started under the name, and stops if it loses the name.
+    /// The process is a server that was started under the name, so it ends before its node does.
     Essential,
+    /// The process is unique. It is killed if it loses the name, because its successor may start at once.
+    Exclusive,
 }
 
 impl Registry {
     /// The process that has the name.
     #[inline]
     pub(crate) fn find(&self, name: &str) -> Option<Arc<ProcessCell>> {
-        self.names.read().get(name).map(|entry| Arc::clone(&entry.cell))
+        let names = self.names.read();
+        let entry =
+            names.get(name).filter(|entry| entry.is_local || entry.global != Some(GlobalUse::Competing));
+        entry.map(|entry| Arc::clone(&entry.cell))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -164,14 +171,17 @@ impl Runtime {
         self.inner.registry.register(name, cell, Some(usage))
     }
 
-    /// Undoes [`add_global_name`](Self::add_global_name). Returns what the name meant to `owner`.
-    pub(crate) fn remove_global_name(&self, name: &str, owner: Pid) -> Option<GlobalUse> {
-        let mut usage = None;
+    /// Undoes [`add_global_name`](Self::add_global_name).
+    pub(crate) fn remove_global_name(&self, name: &str, owner: Pid) {
         self.inner.registry.unregister(name, owner, |entry| {
-            usage = entry.global.take();
+            entry.global = None;
             entry.is_local
         });
-        usage
+    }
+
+    /// What a global name means to a local process, if it has the name or competes for it.
+    pub(crate) fn global_use(&self, name: &str, owner: Pid) -> Option<GlobalUse> {
+        self.inner.registry.names.read().get(name).filter(|entry| entry.cell.pid() == owner)?.global
     }
 
     /// The live server of this runtime that was started under a global name and has won it.

@@ -30,6 +30,8 @@ pub(crate) struct Relations {
     pub(crate) label: Option<Arc<str>>,
     /// Its parent, if that is on another node or has used a factory.
     pub(crate) parent: Option<Pid>,
+    /// Whether it is a server whose default `info` has dropped a message.
+    pub(super) ignores_messages: bool,
     /// Why it must end, once `STOP` is set.
     pub(super) exit: Option<ExitReason>,
 }

@@ -81,7 +81,7 @@ mod work;
 #[doc(hidden)]
 pub use life::discovery;
 #[doc(hidden)]
-pub use names::{confirmed, conflict};
+pub use names::confirmed;
 
 pub use access::{
     Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal, Right,
@@ -90,8 +90,7 @@ pub use access::{
 pub use attach::RemoteProcess;
 pub use builder::ClusterNodeBuilder;
 pub use client::{ClientError, ClusterClient};
-pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
-pub use conflict::{Keep, NameConflict, OnConflict, Resolver};
+pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
 pub use discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
 pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueChildError};
 pub use events::{

@@ -27,7 +27,7 @@ pub use crate::compat::cluster_node::*;
 /// A runtime that is a member of a cluster.
 ///
 /// Clones are handles to the same node. The node shuts down with [`shutdown`](Self::shutdown), or when the
-/// last handle is dropped. Its processes continue to run without the cluster.
+/// last handle is dropped. Its supervisors stop then, and its other processes continue to run without the cluster.
 ///
 /// ```
 /// use regatta::{ClusterNode, Identity, Runtime};
@@ -287,7 +287,8 @@ impl ClusterNode {
     /// socket. Returns at once; [`ended`](Self::ended) waits for the end.
     ///
     /// [Unique processes](Self::run_unique), supervision trees and [global servers](Runtime::start_global) first get 5 s to end.
-    /// The runtime and its other processes continue without the cluster. Calls in flight are not waited for: [`leave`](Self::leave) does that.
+    /// The runtime and its other processes continue without the cluster. Calls in flight are not waited for:
+    /// [`leave`](Self::leave) does that.
     pub fn shutdown(&self) {
         self.core().shutdown_in_order();
     }

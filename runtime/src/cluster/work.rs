@@ -8,17 +8,11 @@ pub(super) fn perform(core: &Core, work: Work) {
     match work {
         Work::Spawn { peer, order } => core.spawn_for_peer(peer, order),
         Work::AnswerQuery { asker, query } => core.serve(asker, query),
-        Work::NameLost { name, serial, winner, policy } => {
-            core.name_lost(&name, serial, &winner, policy);
+        Work::NameLost { loss, winner } => {
+            core.name_lost(&loss, &winner);
         }
-        Work::NameKept { name, serial, loser, policy } => {
-            core.name_kept(&name, serial, &loser, policy);
-        }
-        Work::NameUnconfirmed { name, serial, token, policy } => {
-            core.name_unconfirmed(&name, serial, token, policy);
-        }
-        Work::NameConflict { name, serial, other, claimed_at } => {
-            core.name_conflict(&name, serial, &other, claimed_at);
+        Work::NameUnconfirmed { loss, token } => {
+            core.name_unconfirmed(&loss, token);
         }
     }
 }

@@ -6,11 +6,13 @@ use regatta_proto::reason::ExitReason;
 use super::starting::{StartFailure, Wait};
 use super::{Server, ServerOptions, ServerRef, StartError};
 use crate::actor::cell::ENDS_WITH_NODE;
-use crate::actor::{Context, ProcessHandle, Received, Runtime, SpawnOptions};
+use crate::actor::{Context, ProcessHandle, Runtime, SpawnOptions};
 
 /// # Servers with a global name
 impl Runtime {
     /// Starts a server under a global name, and waits until its `init` has returned. The runtime must belong to a node.
+    ///
+    /// A node with seeds, a roster or `expect_nodes` first waits, without a limit, until it has found its peers.
     ///
     /// `init` runs after all connected nodes know the name, or have not answered within
     /// [`Limits::call_timeout`](crate::Limits::call_timeout). So if connected nodes start servers under one name at the same
@@ -76,11 +78,6 @@ impl Runtime {
     ) -> ProcessHandle {
         self.launch_server::<S>(options, Some(name.into()), SpawnOptions::default(), args).detach()
     }
-
-    /// Stops a server that has lost the name under which it was started.
-    pub(crate) fn stop_for_lost_name(&self, server: &ProcessHandle) {
-        self.ask_to_end(server, ExitReason::custom(NAME_LOST));
-    }
 }
 
 impl Context {
@@ -96,11 +93,6 @@ impl Context {
     ) -> Result<ServerRef<S>, StartError> {
         self.launch_linked::<S>(options, Some(name.into()), args).reference().await
     }
-}
-
-/// Whether a server has ended because it has lost its global name.
-pub(crate) fn is_lost_name(reason: &ExitReason) -> bool {
-    matches!(reason, ExitReason::Custom(text) if **text == *NAME_LOST.as_bytes())
 }
 
 /// Registers the global name of the starting server `ctx`.
@@ -127,16 +119,3 @@ pub(super) async fn register(ctx: &Context, name: String) -> Result<(), StartFai
     }
     Ok(())
 }
-
-/// For a server that ignores what it receives.
-pub(super) fn warn_of_dropped_notice(received: &Received, ctx: &Context) {
-    if let Received::NameConflict { name, kept: false, .. } | Received::NameLost { name, .. } = received {
-        tracing::warn!(
-            pid = %ctx.pid(), %name,
-            "a server runs on without its global name; handle the notice in `info`, or start it with `start_global` or `run_unique_server`"
-        );
-    }
-}
-
-/// The custom exit reason of a server that has lost its global name.
-const NAME_LOST: &str = "global name lost";

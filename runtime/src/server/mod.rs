@@ -66,7 +66,6 @@ pub use call::CALL_TIMEOUT;
 pub use codec::{Codec, CodecError, LocalOnly};
 pub use discarded::Discarded;
 pub use error::{CallError, StartError};
-pub(crate) use global::is_lost_name;
 pub use reference::{ServerAddress, ServerRef};
 pub use reply::ReplyTo;
 pub use start::ServerOptions;
@@ -181,10 +180,12 @@ pub trait Server: Sized + Send + 'static {
         async { Next::Continue }
     }
 
-    /// Handles everything else that arrives: messages, trapped exits, `Down`s. The default drops it, and logs a warning if it is
-    /// the notice of a lost global name.
+    /// Handles everything else that arrives: messages, trapped exits, `Down`s. The default drops it, and logs a warning at the
+    /// first message of bytes.
     fn info(&mut self, received: Received, ctx: &mut Context) -> impl Future<Output = Next> + Send {
-        global::warn_of_dropped_notice(&received, ctx);
+        if matches!(received, Received::Message(_)) {
+            ctx.note_ignored_message();
+        }
         async { Next::Continue }
     }
 

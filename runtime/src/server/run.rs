@@ -2,6 +2,7 @@
 
 use std::any::{Any, TypeId, type_name};
 use std::sync::Arc;
+use std::time::Duration;
 
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
@@ -54,7 +55,13 @@ pub(super) async fn serve<S: Server>(
         let mut span = None;
         let next = match entry {
             Some(Ok(received)) => match exit_request(&ctx, &received) {
-                Some(reason) => break reason,
+                Some(reason) => {
+                    // The request to stop follows the signal, and must not count as unread.
+                    if ctx.cell().has(TAKES_NO_REQUESTS) && ctx.cell().depth() == 1 {
+                        drop(ctx.next_timeout(Duration::ZERO).await);
+                    }
+                    break reason;
+                }
                 None => server.info(received, &mut ctx).await,
             },
             Some(Err(message)) => match Incoming::<S>::of(message, &ctx, &mut span) {
@@ -85,7 +92,7 @@ pub(super) async fn serve<S: Server>(
     // A caller must know that the server has not seen its request, and a child must not wait for it.
     ctx.cell().set(TAKES_NO_REQUESTS);
     server.terminate(&reason, &mut ctx).await;
-    if reason == ExitReason::Shutdown || global::is_lost_name(&reason) {
+    if matches!(reason, ExitReason::Shutdown | ExitReason::NoConnection) || reason.is_name_lost() {
         Box::pin(ctx.runtime().stop_linked_servers(ctx.cell())).await;
     }
     reason

@@ -8,7 +8,7 @@ use regatta_proto::id::Pid;
 use super::control::ChildState;
 use super::spec::{ChildSpec, Restart};
 use super::strategy::ChildView;
-use crate::actor::TimerRef;
+use crate::actor::{Context, TimerRef, foreign};
 use crate::server::StartError;
 
 /// A child's place in the order. Never reused.
@@ -20,12 +20,21 @@ pub(super) struct Child {
     pub(super) state: ChildState,
     /// The next attempt to start it, while it waits for a node or a name.
     pub(super) retry: Option<TimerRef>,
+    /// Grows whenever `retry` is replaced.
+    pub(super) waits: u64,
     /// What it waits for, as last logged.
     pub(super) awaits: Option<StartError>,
     /// Since when it waits for something that must come within a bound.
     pub(super) bounded_since: Option<Instant>,
     pub(super) restarts: u64,
     pub(super) restarted_at: Option<Instant>,
+}
+
+impl Child {
+    /// [`Starter::launch_early`](super::starter::Starter::launch_early). The next start reports a panic, which it meets again.
+    pub(super) fn launch_early(&mut self, supervisor: &Context) -> bool {
+        foreign::catch(|| self.spec.starter.launch_early(supervisor)).unwrap_or(false)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +65,7 @@ impl Children {
                 spec,
                 state: ChildState::Stopped,
                 retry: None,
+                waits: 0,
                 awaits: None,
                 bounded_since: None,
                 restarts: 0,
@@ -106,6 +116,10 @@ impl Children {
     /// In the order of their start.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (Key, &Child)> {
         self.by_key.iter().map(|(key, child)| (*key, child))
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (Key, &mut Child)> {
+        self.by_key.iter_mut().map(|(key, child)| (*key, child))
     }
 
     /// All children, for the strategy.

@@ -8,7 +8,7 @@ use regatta_proto::reason::ExitReason;
 use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
-use super::children::{Children, Key};
+use super::children::{Child, Children, Key};
 use super::control::{ChildCounts, ChildError, ChildInfo, ChildState, SupervisorReply, SupervisorRequest};
 use super::intensity::Intensity;
 use super::spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};
@@ -62,7 +62,11 @@ pub struct Supervisor {
 
 /// A supervisor sends this to itself, to try a failed start again.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct RetryStart(Key);
+pub struct RetryStart {
+    key: Key,
+    /// The child's count of waits then. A timer that has fired cannot be cancelled, so an earlier wait may still send this.
+    waits: u64,
+}
 
 impl Server for Supervisor {
     type Args = SupervisorSpec;
@@ -125,13 +129,21 @@ impl Server for Supervisor {
         Next::Continue
     }
 
-    async fn cast(&mut self, RetryStart(key): RetryStart, ctx: &mut Context) -> Next {
+    async fn cast(&mut self, RetryStart { key, waits }: RetryStart, ctx: &mut Context) -> Next {
+        if self.children.find(key).is_some_and(|child| child.waits != waits) {
+            return Next::Continue;
+        }
         match self.children.find_mut(key).map(|child| (child.retry.take(), child.state)) {
-            // There may be another one since this was sent.
+            // A failed start may have sent this while the timer of an earlier wait still runs.
             Some((Some(timer), _)) => drop(ctx.runtime().cancel_timer(timer)),
             Some((None, ChildState::Restarting)) => return self.ended(key, &FAILED, true, ctx).await,
             // It was stopped, started or deleted in the meantime. Others may still wait behind it.
             _ => {}
+        }
+        if !self.has_order()
+            && let Some(next) = self.take_over(key, ctx).await
+        {
+            return next;
         }
         self.start_or_retry(self.waiting(key), ctx).await
     }
@@ -209,7 +221,8 @@ impl Supervisor {
             // The retry comes after the other entries of the mailbox. It counts as another restart, so that a
             // supervisor does not retry for ever.
             let me = crate::server::ServerRef::<Self>::from_pid(ctx.pid());
-            if ctx.cast(&me, RetryStart(key)).await.is_err() {
+            let waits = self.children.find(key).map_or(0, |child| child.waits);
+            if ctx.cast(&me, RetryStart { key, waits }).await.is_err() {
                 return Next::Stop(ExitReason::Shutdown);
             }
         }
@@ -226,6 +239,11 @@ impl Supervisor {
         while let Some(key) = keys.next() {
             match self.start(key, ctx).await {
                 Ok(_) => {}
+                Err(StartFailure { error: StartError::Taken { .. }, wait: Wait::Unbounded })
+                    if self.gives_way(key) =>
+                {
+                    self.children.remove(key);
+                }
                 Err(failure) if self.may_wait(key, failure.wait, ctx) => {
                     self.start_later(key, failure.error, ctx);
                     if self.has_order() {
@@ -260,7 +278,9 @@ impl Supervisor {
             child.awaits = Some(cause);
         }
 
-        let timer = ctx.runtime().cast_when_room::<Self>(AWAY_PAUSE, ctx.cell().clone(), RetryStart(key));
+        child.waits += 1;
+        let retry = RetryStart { key, waits: child.waits };
+        let timer = ctx.runtime().cast_when_room::<Self>(AWAY_PAUSE, ctx.cell().clone(), retry);
         if let Some(before) = child.retry.replace(timer) {
             ctx.runtime().cancel_timer(before);
         }
@@ -270,8 +290,46 @@ impl Supervisor {
     /// The children to start after a wait for the node of `key`: this one, unless it was stopped in the meantime, and
     /// those that wait behind it.
     fn waiting(&self, key: Key) -> Vec<Key> {
-        let waiting = self.children.iter().filter(|(_, child)| child.state == ChildState::Restarting);
-        waiting.map(|(other, _)| other).filter(|other| *other == key || self.has_order()).collect()
+        let waits = |child: &Child| child.state == ChildState::Restarting;
+        if !self.has_order() {
+            return Vec::from_iter(self.children.find(key).is_some_and(waits).then_some(key));
+        }
+        self.children.iter().filter(|(_, child)| waits(child)).map(|(other, _)| other).collect()
+    }
+
+    /// Takes over all free names at once if that of `key` is free. One after the other, each would cost round trips of its own.
+    async fn take_over(&mut self, key: Key, ctx: &mut Context) -> Option<Next> {
+        let launch = |child: &mut Child| {
+            child.retry.is_some() && child.state == ChildState::Restarting && child.launch_early(ctx)
+        };
+        let first = self.children.find_mut(key).filter(|child| child.state == ChildState::Restarting)?;
+        if !first.launch_early(ctx) {
+            return None;
+        }
+        let others = self
+            .children
+            .iter_mut()
+            .filter_map(|(other, child)| (other != key && launch(child)).then_some(other));
+
+        // Each process that was launched must become known, whatever happens to the others.
+        let mut next = Next::Continue;
+        for key in Vec::from_iter([key].into_iter().chain(others)) {
+            let child = self.children.find_mut(key).expect("the key is that of a child");
+            child.waits += 1;
+            if let Some(timer) = child.retry.take() {
+                ctx.runtime().cancel_timer(timer);
+            }
+            if let stop @ Next::Stop(_) = self.start_or_retry(vec![key], ctx).await {
+                next = stop;
+            }
+        }
+        Some(next)
+    }
+
+    /// Whether the child ends for good if another process has its name. As a stand-by, a room would return after it was closed.
+    fn gives_way(&self, key: Key) -> bool {
+        self.strategy == Strategy::Dynamic
+            && self.children.find(key).is_some_and(|child| child.spec.restart == Restart::Transient)
     }
 
     /// Whether children depend on those that were started before them.
@@ -396,7 +454,7 @@ impl Supervisor {
 }
 
 impl ChildInfo {
-    fn of(child: &super::children::Child, now: std::time::Instant) -> Self {
+    fn of(child: &Child, now: std::time::Instant) -> Self {
         Self {
             id: child.spec.id.clone(),
             state: child.state,

@@ -159,7 +159,7 @@ impl ChildSpec {
 
         let launch =
             Arc::new(move |ctx: &Context| ctx.launch_linked::<S>(options.clone(), global.clone(), args()));
-        let starter = GlobalStarter { name: name.clone(), launch, holder: None };
+        let starter = GlobalStarter { name: name.clone(), launch, holder: None, launched: None };
         let child = Self { deferred: Some(deferred), ..Self::with_starter(name, Box::new(starter)) };
         if TypeId::of::<S>() == TypeId::of::<Supervisor>() { child.into_supervisor() } else { child }
     }

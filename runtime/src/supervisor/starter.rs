@@ -8,7 +8,7 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::reason::ExitReason;
 
 use crate::actor::Context;
-use crate::server::{StartError, StartFailure, StartingServer, Wait, is_lost_name};
+use crate::server::{StartError, StartFailure, StartingServer, Wait};
 
 pub(crate) type Starting<'a, E> = Pin<Box<dyn Future<Output = Result<Pid, E>> + Send + 'a>>;
 
@@ -19,6 +19,12 @@ pub(crate) trait Starter: Send + Sync {
 
     /// Whether a restart after this end of the latest process counts towards the supervisor's intensity.
     fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool;
+
+    /// Begins the start of a child whose global name is free, and returns whether it has. [`start`](Self::start) must follow.
+    fn launch_early(&mut self, supervisor: &Context) -> bool {
+        let _ = supervisor;
+        false
+    }
 
     /// Whether the child starts only once its node has found its peers.
     fn needs_peers(&self) -> bool {
@@ -45,8 +51,8 @@ impl Starter for FnStarter {
         Box::pin(async { Ok((self.0)(supervisor).await?) })
     }
 
-    fn has_failed(&self, _: &ExitReason, _: &Context) -> bool {
-        true
+    fn has_failed(&self, reason: &ExitReason, _: &Context) -> bool {
+        !reason.is_name_lost()
     }
 
     fn boxed_clone(&self) -> Box<dyn Starter> {
@@ -55,32 +61,37 @@ impl Starter for FnStarter {
 }
 
 /// A server that runs while it has a global name, and otherwise waits for the name.
-#[derive(Clone)]
 pub(super) struct GlobalStarter {
     pub(super) name: String,
     pub(super) launch: Arc<dyn Fn(&Context) -> StartingServer + Send + Sync>,
     /// The process that had the name at the last attempt.
     pub(super) holder: Option<Pid>,
+    pub(super) launched: Option<StartingServer>,
+}
+
+impl GlobalStarter {
+    /// Finds out without a process or a round trip that the child must go on waiting.
+    fn check(&self, supervisor: &Context) -> Result<(), StartFailure> {
+        let name = Name::new(&self.name).map_err(|_| StartError::BadName)?;
+        // The supervisor must go on with its other children.
+        if supervisor.runtime().remote().is_some_and(|node| node.joining().is_some()) {
+            return Err(StartError::Unreachable("this node has not found its peers yet".to_owned()).into());
+        }
+        match supervisor.runtime().whereis_global(&name).filter(|by| Some(*by) == self.holder) {
+            Some(by) => Err(StartFailure { error: StartError::Taken { by }, wait: Wait::Unbounded }),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Starter for GlobalStarter {
     fn start<'a>(&'a mut self, supervisor: &'a Context) -> Starting<'a, StartFailure> {
         Box::pin(async {
-            // The supervisor must go on with its other children.
-            if supervisor.runtime().remote().is_some_and(|node| node.joining().is_some()) {
-                return Err(
-                    StartError::Unreachable("this node has not found its peers yet".to_owned()).into()
-                );
-            }
-
-            // While the same process has the name, waiting costs neither a process nor a round trip.
-            let name = Name::new(&self.name).map_err(|_| StartError::BadName)?;
-            if let Some(by) = supervisor.runtime().whereis_global(&name).filter(|by| Some(*by) == self.holder)
-            {
-                return Err(StartFailure { error: StartError::Taken { by }, wait: Wait::Unbounded });
-            }
-
-            let started = (self.launch)(supervisor).started().await;
+            let server = match self.launched.take() {
+                Some(server) => server,
+                None => self.check(supervisor).map(|()| (self.launch)(supervisor))?,
+            };
+            let started = server.started().await;
             if let Err(StartFailure { error: StartError::Taken { by }, .. }) = started {
                 self.holder = Some(by);
             }
@@ -89,7 +100,12 @@ impl Starter for GlobalStarter {
     }
 
     fn has_failed(&self, reason: &ExitReason, supervisor: &Context) -> bool {
-        !is_lost_name(reason) && !supervisor.runtime().remote().is_some_and(|node| node.is_leaving())
+        !reason.is_name_lost() && !supervisor.runtime().remote().is_some_and(|node| node.is_leaving())
+    }
+
+    fn launch_early(&mut self, supervisor: &Context) -> bool {
+        self.launched = self.check(supervisor).is_ok().then(|| (self.launch)(supervisor));
+        self.launched.is_some()
     }
 
     fn needs_peers(&self) -> bool {
@@ -97,6 +113,11 @@ impl Starter for GlobalStarter {
     }
 
     fn boxed_clone(&self) -> Box<dyn Starter> {
-        Box::new(self.clone())
+        Box::new(Self {
+            name: self.name.clone(),
+            launch: self.launch.clone(),
+            holder: self.holder,
+            launched: None,
+        })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use regatta::cluster::{ConfirmName, ConfirmNameError, OnLoss, Quorum, RegisterGlobalError};
-use regatta::{ClusterNode, ExitReason, Identity, Limits, Received, Runtime};
+use regatta::cluster::{ConfirmName, ConfirmNameError, Quorum, RegisterGlobalError};
+use regatta::{ClusterNode, ExitReason, Identity, Limits, Runtime};
 
 use super::world::{Probe, anywhere, connect, run, shared};
 
@@ -54,16 +54,16 @@ fn each_holder_of_a_confirmed_name_has_a_higher_token_than_the_last() {
 fn without_a_majority_no_name_is_confirmed_and_a_holder_loses_its_name() {
     run(async {
         let [a, b, c] = three().await;
-        let (mut told, killed) = (Probe::start(&a), Probe::start(&a));
+        let mut told = Probe::start(&a);
+        let ended = a.runtime().spawn(|_| std::future::pending::<()>());
         let options = ConfirmName::default();
-        let token = a.register_global_confirmed("told", told.pid(), options).await.expect("a majority");
-        let kill = ConfirmName { on_loss: OnLoss::Kill, ..options };
-        a.register_global_confirmed("killed", killed.pid(), kill).await.expect("a majority");
+        a.register_global_confirmed("told", told.pid(), options).await.expect("a majority");
+        a.register_global_confirmed("ended", ended.pid(), options).await.expect("a majority");
         // Members that have shut down still count for two leases.
         b.shutdown();
         c.shutdown();
-        assert_eq!(told.next().await, Received::NameLost { name: "told".parse().expect("a name"), token });
-        assert_eq!(killed.process.join().await, ExitReason::Killed);
+        assert_eq!(told.next().await.exit().map(|(_, reason)| reason), Some(ExitReason::name_lost()));
+        assert_eq!(ended.join().await, ExitReason::name_lost());
         assert_eq!((a.whereis_global("told"), a.runtime().whereis("told")), (None, None));
     });
 }
@@ -73,8 +73,7 @@ fn one_node_of_three_is_no_majority() {
     run(async {
         let a = bind("a", &shared());
         let probe = Probe::start(&a);
-        let of_three =
-            ConfirmName { quorum: Quorum::Of(3), deadline: Some(Duration::from_millis(800)), ..short() };
+        let of_three = ConfirmName { quorum: Quorum::Of(3), deadline: Some(Duration::from_millis(800)) };
         let alone = a.register_global_confirmed("leader", probe.pid(), of_three).await;
         assert_eq!(alone, Err(ConfirmNameError::NoQuorum { granted: 1, needed: 2 }));
         assert_eq!(a.runtime().whereis("leader"), None, "nothing is left behind");

@@ -256,17 +256,12 @@ fn a_supervisor_logs_what_its_child_waits_for() {
 }
 
 #[test]
-fn a_server_that_drops_the_notice_of_a_lost_name_is_logged() {
+fn a_server_that_drops_a_message_is_logged() {
     logged(async |log| {
-        let identity = shared();
-        let nodes = ["a", "b"].map(|name| bind(name, &identity));
+        let runtime = Runtime::new();
         let (sender, _reasons) = mpsc::unbounded_channel();
-        for node in &nodes {
-            let server =
-                node.runtime().spawn_server::<Trapping>(ServerOptions::default(), Some(sender.clone()));
-            assert!(node.register_global("lobby", server.pid()));
-        }
-        connect(&nodes[0], &nodes[1]).await;
-        log.has(&["a server runs on without its global name", "name=lobby"]).await;
+        let server = runtime.spawn_server::<Trapping>(ServerOptions::default(), Some(sender));
+        runtime.send(server.pid(), "bytes").await.expect("it runs");
+        log.has(&["a server drops messages of bytes", &server.pid().to_string()]).await;
     });
 }

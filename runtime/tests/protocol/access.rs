@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use regatta::{Incarnation, Limits};
 use regatta_proto::engine::ConfirmRequest;
-use regatta_proto::registry::{ConflictPolicy, Quorum};
+use regatta_proto::registry::Quorum;
 use regatta_proto::signal::{Signal, TargetRef};
 use regatta_proto::testing::Mesh;
 
@@ -66,9 +66,8 @@ fn claims_above_the_rate_appear_later_and_denied_ones_are_not_requested_again() 
 #[test]
 fn a_confirmed_name_is_renewed_at_any_rate_but_not_without_the_right() {
     let mut mesh = connected_pair(1);
-    let (name, policy) = ("ok/leader".parse().expect("a name"), ConflictPolicy::default());
-    let request =
-        ConfirmRequest { call: 1, name, serial: 1, quorum: Quorum::Majority, policy, deadline: SOON };
+    let name = "ok/leader".parse().expect("a name");
+    let request = ConfirmRequest { call: 1, name, serial: 1, quorum: Quorum::Majority, deadline: SOON };
     mesh.act(1, |now, engine, host| engine.confirm(now, request, host));
     mesh.run_for(SOON);
     restrict(&mut mesh, "claims_per_second = 0");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use regatta::Limits;
 use regatta_proto::engine::ConfirmRequest;
 use regatta_proto::host::Event;
-use regatta_proto::registry::{ConfirmError, ConflictPolicy, FencingToken, Quorum};
+use regatta_proto::registry::{ConfirmError, FencingToken, Quorum};
 use regatta_proto::testing::Mesh;
 
 use super::world::{SOON, ca, certified, connect, engine, issue, owner};
@@ -26,9 +26,9 @@ fn five(seed: u64) -> Mesh {
 
 fn confirm(mesh: &mut Mesh, node: usize, call: u64, deadline: Duration) {
     let name = "leader".parse().expect("a name");
-    let (quorum, policy) = (Quorum::Majority, ConflictPolicy::NotifyLoser);
+    let quorum = Quorum::Majority;
     // Each request is for its own process.
-    let request = ConfirmRequest { call, name, serial: call, quorum, policy, deadline };
+    let request = ConfirmRequest { call, name, serial: call, quorum, deadline };
     mesh.act(node, |now, engine, host| engine.confirm(now, request, host));
 }
 

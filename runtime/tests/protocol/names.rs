@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use regatta::Limits;
 use regatta_proto::host::Event;
-use regatta_proto::registry::{ClaimError, ConflictPolicy};
+use regatta_proto::registry::ClaimError;
 use regatta_proto::testing::{Mesh, Node};
 
 use super::world::{SOON, certified, claim, claim_as, connect, connected_pair, owner};
@@ -14,15 +14,6 @@ fn all_see(name: &'static str, holder: Option<(&'static str, u64)>) -> impl Fn(&
         let expected = holder.map(|(node, serial)| (node.to_owned(), serial));
         (0..mesh.nodes.len()).all(|node| owner(mesh, node, name) == expected)
     }
-}
-
-/// The processes of a node that keep a name against another claim.
-fn keepers(node: &Node) -> Vec<(u64, u64)> {
-    let kept = node.host.events.iter().filter_map(|event| match event {
-        Event::NameKept { serial, loser, .. } => Some((*serial, loser.pid.serial())),
-        _ => None,
-    });
-    kept.collect()
 }
 
 /// The processes of a node that lost a name to an earlier claim.
@@ -94,8 +85,6 @@ fn of_two_claims_for_one_name_the_earlier_wins_at_both_ends() {
             assert!(all_see("svc", Some(winner))(&mesh), "{what}: it stays so");
             assert_eq!(losers(&mesh.nodes[late]), [20], "{what}: the loser is notified once");
             assert_eq!(losers(&mesh.nodes[early]), [0; 0], "{what}");
-            assert_eq!(keepers(&mesh.nodes[early]), [(10, 20)], "{what}: and so is the winner's");
-            assert_eq!(keepers(&mesh.nodes[late]), [], "{what}");
             mesh.act(early, |now, engine, host| engine.process_ended(now, 10, host));
             assert!(mesh.run_until(SOON, all_see("svc", None)), "{what}: the lost claim does not come back");
         }
@@ -147,7 +136,7 @@ fn a_node_respects_its_peers_limit_of_names() {
     join(&mut mesh, 1);
     // That was the tenth.
     join(&mut mesh, 2);
-    let more = claim_as(&mut mesh, 0, "one-more", 10, ConflictPolicy::default());
+    let more = claim_as(&mut mesh, 0, "one-more", 10);
     assert_eq!(more, Err(ClaimError::TooMany { max: 10 }));
     assert_eq!(mesh.nodes[0].engine.stats().memberships_unannounced, 1);
     mesh.run_for(SOON);

@@ -8,7 +8,7 @@ use regatta::{ClusterCa, Identity, Incarnation, Limits, NodeId, NodeName, Pid, R
 use regatta_proto::connection::close::DisconnectReason;
 use regatta_proto::engine::{AddressFamilies, EngineConfig, MembershipConfig};
 use regatta_proto::host::{ConnectError, Event};
-use regatta_proto::registry::{ClaimError, ConflictPolicy, Owner};
+use regatta_proto::registry::{ClaimError, Owner};
 use regatta_proto::signal::Signal;
 use regatta_proto::testing::{Mesh, Node};
 use rustls::pki_types::UnixTime;
@@ -144,30 +144,13 @@ pub(crate) fn owner(mesh: &Mesh, node: usize, name: &str) -> Option<(String, u64
 
 /// Claims a global name for a process.
 pub(crate) fn claim(mesh: &mut Mesh, node: usize, name: &str, serial: u64) -> Result<(), Owner> {
-    claim_with(mesh, node, name, serial, ConflictPolicy::default())
-}
-
-/// Claims a global name for a process, with a conflict policy.
-pub(crate) fn claim_with(
-    mesh: &mut Mesh,
-    node: usize,
-    name: &str,
-    serial: u64,
-    policy: ConflictPolicy,
-) -> Result<(), Owner> {
-    claim_as(mesh, node, name, serial, policy).map_err(|error| match error {
+    claim_as(mesh, node, name, serial).map_err(|error| match error {
         ClaimError::Taken(owner) => owner,
         error @ ClaimError::TooMany { .. } => panic!("{error}"),
     })
 }
 
-pub(crate) fn claim_as(
-    mesh: &mut Mesh,
-    node: usize,
-    name: &str,
-    serial: u64,
-    policy: ConflictPolicy,
-) -> Result<(), ClaimError> {
+pub(crate) fn claim_as(mesh: &mut Mesh, node: usize, name: &str, serial: u64) -> Result<(), ClaimError> {
     let name = name.parse().expect("a name");
-    mesh.act(node, |now, engine, host| engine.register(now, name, serial, policy, host))
+    mesh.act(node, |now, engine, host| engine.register(now, name, serial, host))
 }

@@ -171,7 +171,6 @@ fn the_tables_of_the_pages_list_every_variant() {
         ("Strategy", "Strategy"),
         ("`Restart`", "Restart"),
         ("Event", "NodeChange"),
-        ("`OnConflict`", "OnConflict"),
         ("Feature", "Feature"),
     ] {
         listed.insert(

@@ -57,11 +57,13 @@ fn a_process_whose_global_name_is_taken_stands_by_and_takes_over() {
     a.wait_for("ready");
     let mut b = Terminal::start(folder.path(), "node b.toml");
     b.wait_for("`stock` stands by");
-    assert!(attach("attach b ps").1.contains("counter (standby for stock)"));
+    let listed = attach("attach b ps").1;
+    let stand_by = listed.lines().find(|line| line.contains("counter (standby for stock)"));
+    let pid = stand_by.and_then(|line| line.split(' ').find(|word| word.starts_with("b#"))).expect(&listed);
 
     // Its restart finds the name taken too.
     b.text.clear();
-    assert_eq!(attach("attach b kill b#2").0, 0);
+    assert_eq!(Terminal::start(folder.path(), &format!("attach b kill {pid}")).finish("").0, 0);
     b.wait_for("`stock` stands by");
     assert_eq!(attach("attach b call front hello").0, 0);
 

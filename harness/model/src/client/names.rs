@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use regatta::actor::RegisterError;
-use regatta::cluster::{
-    ConfirmName, ConfirmNameError, Keep, OnConflict, OnLoss, Quorum, RegisterGlobalError,
-};
+use regatta::cluster::{ConfirmName, ConfirmNameError, Quorum, RegisterGlobalError};
 use regatta::{ClusterNode, Pid};
 
 use super::player::Player;
 use super::stage::Stage;
-use crate::trace::{Act, Answer, Conflict, Failure, Kind};
+use crate::trace::{Act, Answer, Failure, Kind};
 
 /// Does an act for the process `me`, or skips it if it is not about names or groups.
 pub(super) async fn perform(stage: &Stage, me: Pid, act: &Act) {
@@ -28,15 +26,14 @@ pub(super) async fn perform(stage: &Stage, me: Pid, act: &Act) {
             });
         }
         Act::Unregister { name } => at_once(&|| Answer::Flag(runtime.unregister(name, me))),
-        Act::Claim { name, conflict } if !holds(name) => at_once(&|| claim(&node, me, name, *conflict)),
+        Act::Claim { name } if !holds(name) => at_once(&|| claim(&node, me, name)),
         Act::Release { name } if holds(name) => at_once(&|| Answer::Flag(node.unregister_global(name))),
         Act::Join { group } => at_once(&|| Answer::Flag(runtime.join_group(group.name(), me).is_ok())),
         Act::Part { group } => at_once(&|| Answer::Flag(runtime.leave_group(group.name(), me))),
         Act::Stand { name } => at_once(&|| stand(stage, &node, name)),
-        Act::Confirm { name, kill, .. } if !holds(name) => {
-            let on_loss = if *kill { OnLoss::Kill } else { OnLoss::Notify };
+        Act::Confirm { name, .. } if !holds(name) => {
             let deadline = act.timeout_ms().map(Duration::from_millis);
-            let options = ConfirmName { quorum: Quorum::default(), deadline, on_loss };
+            let options = ConfirmName { quorum: Quorum::default(), deadline };
 
             let op = stage.begin(me, act, None);
             let answer = match node.register_global_confirmed(name, me, options).await {
@@ -52,14 +49,8 @@ pub(super) async fn perform(stage: &Stage, me: Pid, act: &Act) {
     }
 }
 
-fn claim(node: &ClusterNode, me: Pid, name: &str, conflict: Conflict) -> Answer {
-    let on_conflict = match conflict {
-        Conflict::NotifyLoser => OnConflict::NotifyLoser,
-        Conflict::KillLoser => OnConflict::KillLoser,
-        Conflict::NotifyBoth => OnConflict::NotifyBoth,
-        Conflict::KeepLater => OnConflict::resolve(|_| Keep::Other),
-    };
-    match node.try_register_global_with(name, me, on_conflict) {
+fn claim(node: &ClusterNode, me: Pid, name: &str) -> Answer {
+    match node.try_register_global(name, me) {
         Ok(()) => Answer::Done,
         Err(RegisterGlobalError::Taken { .. }) => Answer::refused(Failure::Taken),
         Err(RegisterGlobalError::NoProc) => Answer::refused(Failure::NoProc),

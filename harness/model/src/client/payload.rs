@@ -46,8 +46,6 @@ pub(super) fn record(stage: &Stage, pid: Pid, received: Received, picked: bool) 
         },
         Received::Exit { from, reason } => Entry::Exit { from, reason },
         Received::Down { reference, pid, reason } => Entry::Down { monitor: reference.raw(), pid, reason },
-        Received::NameConflict { name, kept, .. } => Entry::NameConflict { name: name.to_string(), kept },
-        Received::NameLost { name, .. } => Entry::NameLost { name: name.to_string() },
         other => {
             return stage.wrong("a process receives only what it asked for", format!("{pid}: {other:?}"));
         }

@@ -8,7 +8,7 @@ use regatta_harness::scenario::model::{Effect, FaultKind, NodeFault};
 
 use super::{Rule, Verdict, addresses};
 use crate::facts::{Facts, MS, Node, Op, SECOND, Span, Time, shown};
-use crate::trace::{Act, Change, Entry, FLOOD_SETTLES_MS, Failure, Flood, How};
+use crate::trace::{Act, Change, FLOOD_SETTLES_MS, Failure, Flood, How};
 
 /// What a sender with little queued has at most.
 const LITTLE_BYTES: usize = 4_096;
@@ -67,11 +67,11 @@ fn check_control(facts: &Facts<'_>, verdict: &mut Verdict) {
         }
     }
     for process in facts.processes.values() {
-        for (at, entry) in process.got.iter().filter(|(at, _)| *at < until) {
-            if let Entry::NameLost { name } = entry {
-                verdict
-                    .broken(Rule::ControlPasses, format!("at {}, {process} had lost `{name}`", shown(*at)));
-            }
+        for at in super::claims::lease_losses(facts, process).into_iter().filter(|at| *at < until) {
+            verdict.broken(
+                Rule::ControlPasses,
+                format!("at {}, {process} had lost a confirmed name", shown(at)),
+            );
         }
     }
 }

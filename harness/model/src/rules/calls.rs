@@ -42,7 +42,9 @@ fn check_terminate(facts: &Facts<'_>, server: &Process, verdict: &mut Verdict) {
 
     // A signal may end it between the call and `terminate`.
     let has_stopped = stop.is_some_and(|op| Ending::Error.reason(op.id) == *reason);
-    if calls < usize::from(has_stopped) || calls > usize::from(stop.is_some()) {
+    // A server that has lost a name stops in order too, unless a signal cuts that short.
+    let may_stop = stop.is_some() || super::claims::losses_max(facts, server, *at) > 0;
+    if calls < usize::from(has_stopped) || calls > usize::from(may_stop) {
         let ended = format!("{server} ended at {} with `{reason}`", shown(*at));
         verdict.broken(Rule::Terminate, format!("{ended}, after {calls} calls of `terminate`"));
     }

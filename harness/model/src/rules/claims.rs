@@ -1,9 +1,10 @@
 //! The registrations of global names, each with the time for which its own node listed it.
 
-use regatta::Pid;
+use regatta::{ExitReason, Pid};
 
+use super::confirmed;
 use crate::facts::{Facts, NEVER, Op, Process, Span, Time};
-use crate::trace::{Act, Answer, Conflict, Kind, Owner, Spawn};
+use crate::trace::{Act, Answer, Entry, Kind, Owner, Spawn};
 
 pub(super) struct Claim<'f> {
     pub(super) name: &'f str,
@@ -13,21 +14,16 @@ pub(super) struct Claim<'f> {
     pub(super) held: Span,
     /// While its own node may have had it.
     pub(super) possible: Span,
-    /// When its process gave it up, or ended.
-    pub(super) wanted_until: Time,
-    /// The process that its node listed instead, while its own process lived on.
+    /// The process that its node listed instead, if it was lost.
     pub(super) lost_to: Option<Pid>,
-    /// When its node stopped listing it, although its process lived on and had not given it up.
+    /// When its node stopped listing it, although its process had not given it up, nor ended for another reason.
     pub(super) lost: Option<Time>,
 }
 
 impl Claim<'_> {
-    pub(super) const fn conflict(&self) -> Option<Conflict> {
-        match self.made_by.act {
-            Act::Claim { conflict, .. } => Some(conflict),
-            Act::Spawn(_) => Some(Conflict::NotifyLoser),
-            _ => None,
-        }
+    /// Whether it is an ordinary registration, and not a confirmed one.
+    pub(super) const fn is_plain(&self) -> bool {
+        !matches!(self.made_by.act, Act::Confirm { .. })
     }
 }
 
@@ -70,40 +66,48 @@ fn claim<'f>(
     // A loss within the first moment leaves no time in which it was certainly held.
     let held_until = if unlisted <= here.just_after(making.until) { making.until } else { unlisted };
 
-    // A resolver may give the name back.
-    let may_return = has_resolver(facts, name);
     let ended = process.end.as_ref().map_or(NEVER, |(at, _)| *at).min(released);
-    let lost = Some(unlisted).filter(|_| here.just_after(unlisted) < given_up);
+    // The loss of one name ends all claims of a process that does not trap exits, so only a single claim is known to be the cause.
+    let is_only = facts
+        .ops_by(pid)
+        .all(|op| op.id == made_by.id || !matches!(op.act, Act::Claim { .. } | Act::Confirm { .. }))
+        && (made_by.by != pid || !matches!(process.kind, Kind::Spawned(_)));
+    let has_died_of_it = is_only && process.ended_with(&ExitReason::name_lost(), NEVER);
+    let lost = Some(unlisted).filter(|_| {
+        here.just_after(unlisted) < if has_died_of_it { released.min(here.life.until) } else { given_up }
+    });
     Claim {
         name,
         pid,
         made_by,
         held: Span::new(making.until, held_until.min(given_up)),
-        possible: Span::new(making.from, if may_return { ended } else { ended.min(unlisted) }),
-        wanted_until: given_up,
-        lost_to: successor.filter(|_| lost.is_some() && !may_return),
+        possible: Span::new(making.from, ended.min(unlisted)),
+        lost_to: successor.filter(|_| lost.is_some()),
         lost,
     }
 }
 
-/// Whether a resolver may be called for a name, which takes two registrations with one.
-pub(super) fn has_resolver(facts: &Facts<'_>, name: &str) -> bool {
-    let resolves = |op: &&Op| {
-        matches!(&op.act, Act::Claim { name: its, conflict: Conflict::KeepLater } if its == name)
-            && !op.was_refused()
+/// How many names a process may have lost by `time`, to a rival or with a lease.
+pub(super) fn losses_max(facts: &Facts<'_>, process: &Process, time: Time) -> usize {
+    let claims = all(facts);
+    let here = facts.node_of(process.pid);
+    let may_be_lost = |mine: &&Claim<'_>| {
+        let is_rival = |other: &Claim<'_>| {
+            other.name == mine.name && other.pid != mine.pid && other.possible.from < time
+        };
+        claims.iter().any(is_rival)
+            || !mine.is_plain() && confirmed::may_lose_lease(facts, here, mine.possible.until.min(time))
     };
-    facts.ops.iter().filter(resolves).count() > 1
+    claims.iter().filter(|it| it.pid == process.pid && it.possible.from < time).filter(may_be_lost).count()
 }
 
-/// Whether a process may have lost a name by `time` that it had registered with `KillLoser`.
-pub(super) fn may_be_killed(facts: &Facts<'_>, process: &Process, time: Time) -> bool {
-    let claims = all(facts);
-    let mine = claims.iter().filter(|it| it.pid == process.pid && it.conflict() == Some(Conflict::KillLoser));
-    mine.into_iter().any(|mine| {
-        claims
-            .iter()
-            .any(|other| other.name == mine.name && other.pid != mine.pid && other.possible.from < time)
-    })
+/// When a process without ordinary registrations has learnt of the loss of a name, which is then that of a lease.
+pub(super) fn lease_losses(facts: &Facts<'_>, process: &Process) -> Vec<Time> {
+    let node = facts.node_of(process.pid).pid();
+    let is_loss = |entry: &Entry| matches!(entry, Entry::Exit { from, reason } if *from == node && reason.is_name_lost());
+    let told = Vec::from_iter(process.got.iter().filter(|(_, entry)| is_loss(entry)).map(|(at, _)| *at));
+    let has_plain = || all(facts).iter().any(|claim| claim.pid == process.pid && claim.is_plain());
+    if told.is_empty() || has_plain() { Vec::new() } else { told }
 }
 
 /// The fencing token that an operation was given.

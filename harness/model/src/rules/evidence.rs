@@ -3,7 +3,7 @@
 use super::detection::{DENIED_AFTER, HEARTBEAT};
 use super::{Rule, Verdict};
 use crate::facts::{Facts, MS, Node, SECOND, Span, Time, shown};
-use crate::trace::{Act, Cause, Change, Counters, Entry, Evidence};
+use crate::trace::{Act, Cause, Change, Counters, Evidence};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for (here, peer) in facts.pairs() {
@@ -75,11 +75,9 @@ fn check_counters(node: &Node<'_>, verdict: &mut Verdict) {
 }
 
 fn check_leases(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
-    let entries =
-        facts.processes.values().filter(|it| it.pid.incarnation() == node.id).flat_map(|it| &it.got);
-    let notices = entries.filter(|(at, entry)| {
-        matches!(entry, Entry::NameLost { .. }) && node.after(*at, SECOND) < node.life.until
-    });
+    let processes = facts.processes.values().filter(|it| it.pid.incarnation() == node.id);
+    let losses = processes.flat_map(|process| super::claims::lease_losses(facts, process));
+    let notices = losses.filter(|at| node.after(*at, SECOND) < node.life.until);
 
     // A candidate gets a name again and again, and loses it at most once in a second.
     let leases = facts.ops.iter().filter(|op| op.by.incarnation() == node.id).map(|op| match op.act {

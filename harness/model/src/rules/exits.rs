@@ -48,6 +48,12 @@ fn signals<'f>(
 
 fn is_trapped_exit(facts: &Facts<'_>, process: &Process, from: Pid, reason: &ExitReason, at: Time) -> bool {
     let span = Span::new(process.earliest_arrival(at), at);
+    let same = Entry::Exit { from, reason: reason.clone() };
+    let received = process.got.iter().filter(|(when, entry)| *when <= at && *entry == same).count();
+    if reason.is_name_lost() && from == facts.node_of(process.pid).pid() {
+        return process.sometimes_traps(true, span) && received <= claims::losses_max(facts, process, at);
+    }
+
     let sent = signals(facts, process, reason, at)
         .filter(|op| op.by == from && *reason != ExitReason::Killed)
         .count();
@@ -61,8 +67,6 @@ fn is_trapped_exit(facts: &Facts<'_>, process: &Process, from: Pid, reason: &Exi
     };
     let can_fire = halves.iter().any(|half| half.can_fire(facts, process, reason, span));
 
-    let same = Entry::Exit { from, reason: reason.clone() };
-    let received = process.got.iter().filter(|(when, entry)| *when <= at && *entry == same).count();
     process.sometimes_traps(true, span) && (sent > 0 || can_fire) && received <= sent + over_links
 }
 
@@ -73,7 +77,6 @@ fn is_own_end(facts: &Facts<'_>, process: &Process, reason: &ExitReason, at: Tim
 
     let by_act = facts.ops_by(process.pid).any(|op| match op.act {
         Act::End { reason: its } => its.reason(op.id) == *reason,
-        Act::Confirm { kill, .. } => kill && is_killed && confirmed::may_lose_lease(facts, here, at),
         _ => false,
     });
     let by_call = process.messages().filter_map(|(_, op)| facts.op(op)).any(|op| match op.act {
@@ -96,7 +99,11 @@ fn is_own_end(facts: &Facts<'_>, process: &Process, reason: &ExitReason, at: Tim
     };
     let by_overflow = process.mailbox.is_some_and(|mailbox| mailbox.overflow == Overflow::ExitReceiver);
 
-    by_act || by_call || by_origin || by_overflow || is_killed && claims::may_be_killed(facts, process, at)
+    by_act
+        || by_call
+        || by_origin
+        || by_overflow
+        || reason.is_name_lost() && claims::losses_max(facts, process, at) > 0
 }
 
 fn is_ended_by_signal(facts: &Facts<'_>, process: &Process, reason: &ExitReason, at: Time) -> bool {

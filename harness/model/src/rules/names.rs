@@ -6,9 +6,9 @@ use regatta::Pid;
 use regatta_harness::scenario::model::NodeFault;
 
 use super::claims::{self, Claim};
-use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
-use crate::trace::{Act, Change, Conflict, Entry, Failure, Kind};
+use super::{Rule, Verdict, ends};
+use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, shown};
+use crate::trace::{Act, Change, Failure, Kind};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     check_local(facts, verdict);
@@ -19,13 +19,12 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         check_twins(facts, node, verdict);
         claims.iter().for_each(|claim| check_known(facts, claim, node, verdict));
     }
-    for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
+    for claim in claims.iter().filter(|claim| claim.is_plain()) {
         check_conflicts(facts, &claims, claim, verdict);
         check_loss(facts, &claims, claim, verdict);
-        check_winner(facts, &claims, claim, verdict);
+        check_loser(facts, claim, verdict);
     }
     check_refusals(facts, verdict);
-    check_notices(facts, &claims, verdict);
 }
 
 fn check_local(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -56,10 +55,9 @@ fn check_local(facts: &Facts<'_>, verdict: &mut Verdict) {
 }
 
 fn check_twins(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
-    // A process has the local name while it asks for a confirmed one, and until a resolver has decided.
+    // A process has the local name while it asks for a confirmed one.
     let is_plain = |name: &&String| {
         facts.ops.iter().any(|op| matches!(&op.act, Act::Claim { name: its, .. } if its == *name))
-            && !claims::has_resolver(facts, name)
     };
     // The witness may look only twice a second.
     let mut lasting =
@@ -146,7 +144,7 @@ fn check_conflicts(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, v
         .filter(|it| (it.pid == winner || came_along(it)) && it.possible.from < claim.possible.until)
         .peekable();
     let first = winning.peek().map(|it| facts.describe(it.made_by));
-    if winning.all(|it| it.conflict().is_some() && is_earlier(facts, claims, claim, it)) {
+    if winning.all(|it| it.is_plain() && is_earlier(facts, claims, claim, it)) {
         let winner = first.unwrap_or_else(|| facts.name(winner));
         verdict.broken(
             Rule::EarliestWins,
@@ -168,22 +166,25 @@ fn check_loss(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, verdic
     if rivals.iter().all(|rival| rival.possible.from > lost) {
         return broken(Rule::NameStays, "without a rival".to_owned());
     }
-    let [rival] = rivals[..] else { return };
-    if !claims::has_resolver(facts, claim.name) {
-        if rival.lost.is_some() {
-            broken(Rule::NameStays, format!("and so did {}", facts.describe(rival.made_by)));
-        }
-        return;
+    if let [rival] = rivals[..]
+        && rival.lost.is_some()
+    {
+        broken(Rule::NameStays, format!("and so did {}", facts.describe(rival.made_by)));
     }
+}
 
-    // Both resolvers keep the other registration, so the later one has the name in the end.
+/// A loser ends, or has trapped the signal. A server first handles its requests, however slow they are.
+fn check_loser(facts: &Facts<'_>, claim: &Claim<'_>, verdict: &mut Verdict) {
+    let process = &facts.processes[&claim.pid];
+    let Some(lost) = claim.lost.filter(|_| process.kind != Kind::Server) else { return };
     let here = facts.node_of(claim.pid);
-    let there = facts.node_of(rival.pid);
-    let both_want_it = Span::new(lost, claim.wanted_until.min(rival.wanted_until));
-    let settled = facts.informed(here, there, both_want_it).into_iter().find(|span| here.lasts(*span));
-    let owner = settled.and_then(|span| here.names.at(span.from)?.get(claim.name));
-    if owner.is_some_and(|owner| owner.pid == rival.pid) && is_earlier(facts, claims, rival, claim) {
-        broken(Rule::ResolverDecides, format!("to {}", facts.describe(rival.made_by)));
+
+    let span = Span::new(claim.possible.from, here.just_after(lost));
+    if let Some(missing) = ends::missing_effect(facts, process, here.pid(), false, span) {
+        verdict.broken(
+            Rule::LoserIsTold,
+            format!("after {} was lost, {missing}", facts.describe(claim.made_by)),
+        );
     }
 }
 
@@ -219,7 +220,6 @@ fn check_refusals(facts: &Facts<'_>, verdict: &mut Verdict) {
                 && other.span.overlaps(around)
                 && other.by.incarnation() == here.id
                 && other.act != op.act
-                || claims::has_resolver(facts, name)
         });
         let is_wrong = match op.failure() {
             Some(Failure::Taken) => owners.iter().all(Option::is_none),
@@ -234,57 +234,5 @@ fn check_refusals(facts: &Facts<'_>, verdict: &mut Verdict) {
                 format!("{}, while its node listed {owners:?}", facts.describe_result(op)),
             );
         }
-    }
-}
-
-fn check_notices(facts: &Facts<'_>, claims: &[Claim<'_>], verdict: &mut Verdict) {
-    for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
-        let process = &facts.processes[&claim.pid];
-        let same = || claims.iter().filter(|it| it.pid == claim.pid && it.name == claim.name);
-        let notices = |until: Time| {
-            let is_notice = |entry: &Entry| matches!(entry, Entry::NameConflict { name, kept: false } if name == claim.name);
-            process.got.iter().filter(|(at, entry)| *at <= until && is_notice(entry)).count()
-        };
-
-        let losses = same().filter(|it| it.lost_to.is_some() && it.held.from <= claim.held.from).count();
-        let is_missing = claim.lost_to.is_some()
-            && (claim.conflict() == Some(Conflict::KillLoser)
-                || process.mailbox.is_none()
-                    && process.has_read(claim.possible.until).is_some_and(|read| notices(read) < losses));
-        let has_rival = claims.iter().any(|it| it.name == claim.name && it.pid != claim.pid);
-        let is_surplus = notices(NEVER) > if has_rival { same().count() } else { 0 };
-
-        if is_missing || is_surplus {
-            let made = facts.describe(claim.made_by);
-            verdict.broken(
-                Rule::LoserIsTold,
-                format!("after {made}, {process} ran on and got {} notices of a loss", notices(NEVER)),
-            );
-        }
-    }
-}
-
-fn check_winner(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, verdict: &mut Verdict) {
-    let process = &facts.processes[&claim.pid];
-    let is_notice =
-        |entry: &Entry| matches!(entry, Entry::NameConflict { name, kept: true } if name == claim.name);
-    let notices = process.got.iter().filter(|(_, entry)| is_notice(entry)).count();
-
-    let (own, rivals): (Vec<_>, Vec<_>) =
-        claims.iter().filter(|it| it.name == claim.name).partition(|it| it.pid == claim.pid);
-    let asks = |it: &Claim<'_>| it.conflict() == Some(Conflict::NotifyBoth);
-    let notices_max = own.iter().filter(|it| asks(it)).count() * rivals.len();
-
-    let is_reported = |rival: &&Claim<'_>| {
-        let lost = rival.lost.filter(|lost| rival.lost_to == Some(claim.pid) && claim.held.from < *lost);
-        let arrival = lost
-            .and_then(|lost| facts.certain_arrival(facts.node_of(rival.pid), facts.node_of(claim.pid), lost));
-        arrival.is_some_and(|arrival| arrival < claim.held.until && process.has_read(arrival).is_some())
-    };
-    let is_due = asks(claim) && own.len() == 1 && process.mailbox.is_none() && rivals.iter().any(is_reported);
-
-    if notices > notices_max || is_due && notices == 0 {
-        let made = facts.describe(claim.made_by);
-        verdict.broken(Rule::WinnerIsTold, format!("after {made}, {process} got {notices} notices of a win"));
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn note(facts: &Facts<'_>) {
         "a monitor loses its connection",
     );
     sometimes(gets(|it| matches!(it, Entry::Exit { .. })), "an exit is trapped");
-    sometimes(gets(|it| matches!(it, Entry::NameLost { .. })), "a lease runs out");
+    sometimes(facts.nodes.iter().any(|node| node.leases_lost > 0), "a lease runs out");
     sometimes(claims::all(facts).iter().any(|claim| claim.lost_to.is_some()), "two nodes register one name");
 
     let is_late = |spawn| facts.op(spawn).is_some_and(|op| op.failure() == Some(&Failure::Timeout));

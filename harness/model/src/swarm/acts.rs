@@ -7,8 +7,7 @@ use super::sequels::{self, Move};
 use super::topics::{Topic, Topics};
 use crate::dice::Dice;
 use crate::trace::{
-    Act, Conflict, Drill, DrillName, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy,
-    Supervision, Via,
+    Act, Drill, DrillName, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy, Supervision, Via,
 };
 
 /// The bytes of all messages of a file. Large ones cost time, and delay what the model may expect.
@@ -30,7 +29,6 @@ pub(super) struct Acts {
     sizes: Vec<(u64, u64)>,
     endings: Vec<Ending>,
     handlings: Vec<Handling>,
-    conflicts: Vec<Conflict>,
     names: Vec<&'static str>,
     /// The chance that an act is between the same two roles as the one before it.
     loyalty: f64,
@@ -51,7 +49,6 @@ impl Acts {
             sizes: dice.some(&[(16, 100), (16, 100), (300, 1_200), (2_000, 30_000), (66_000, 140_000)], 0.45),
             endings: dice.some(Ending::ALL, 0.5),
             handlings: dice.some(&[Handling::ALL, &[Handling::Reply]].concat(), 0.5),
-            conflicts: dice.some(&[Conflict::ALL, &[Conflict::NotifyLoser]].concat(), 0.3),
             names: dice.some(&["x", "y", "z"], 0.6),
             loyalty: dice.pick(&[0.3, 0.6, 0.85]),
             pair: (0, 0),
@@ -182,11 +179,9 @@ impl Acts {
 
             (Topic::LocalNames, 0..=5) => Act::Register { name: format!("local-{name}") },
             (Topic::LocalNames, _) => Act::Unregister { name: format!("local-{name}") },
-            (Topic::GlobalNames, 0..=6) => Act::Claim { name, conflict: dice.pick(&self.conflicts) },
+            (Topic::GlobalNames, 0..=6) => Act::Claim { name },
             (Topic::GlobalNames, _) => Act::Release { name },
-            (Topic::ConfirmedNames, 0..=6) => {
-                Act::Confirm { name: format!("confirmed-{name}"), kill: dice.happens(0.3), timeout_ms }
-            }
+            (Topic::ConfirmedNames, 0..=6) => Act::Confirm { name: format!("confirmed-{name}"), timeout_ms },
             (Topic::ConfirmedNames, _) => Act::Release { name: format!("confirmed-{name}") },
             (Topic::Unique, 0..=1) => Act::Stand { name: "unique".to_owned() },
             (Topic::Unique, 2) if dice.happens(0.3) => {

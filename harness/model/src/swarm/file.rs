@@ -17,7 +17,7 @@ use super::inline::inline;
 use super::patterns::Patterns;
 use super::topics::Topic;
 use crate::dice::Dice;
-use crate::trace::{Act, Conflict, FLOOD_SETTLES_MS};
+use crate::trace::{Act, FLOOD_SETTLES_MS};
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.
 const CALM_MS: u64 = 10_000;
@@ -146,10 +146,8 @@ impl File<'_> {
         self.fault(&format!("partition = {sides:?}, hold = \"20ms\""));
         self.faults.until_ms = self.faults.until_ms.max(self.now_ms + 20);
 
-        let usual = self.dice.pick(&[Conflict::KeepLater, Conflict::NotifyBoth]);
         for role in rivals {
-            let conflict = if self.dice.happens(0.8) { usual } else { self.dice.pick(Conflict::ALL) };
-            self.act(&role.name, &Act::Claim { name: name.to_owned(), conflict });
+            self.act(&role.name, &Act::Claim { name: name.to_owned() });
             self.sleep(5);
         }
     }

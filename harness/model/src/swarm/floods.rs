@@ -41,7 +41,7 @@ impl Floods {
             .chain(second)
             .map(|(from, to)| (&cluster.roles[from], &cluster.roles[to]));
 
-        let lease = Act::Confirm { name: "confirmed-x".to_owned(), kill: false, timeout_ms: None };
+        let lease = Act::Confirm { name: "confirmed-x".to_owned(), timeout_ms: None };
         let mut acts = vec![(&cluster.roles[one], lease)];
         acts.extend(pairs.clone().map(|(_, to)| (to, Act::Sink)));
         acts.extend(pairs.map(|(from, to)| (from, self.flood(to, cluster))));

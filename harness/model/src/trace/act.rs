@@ -147,14 +147,10 @@ pub(crate) enum Act {
     /// Registers a global name.
     Claim {
         name: String,
-        #[serde(default)]
-        conflict: Conflict,
     },
-    /// Registers a confirmed name. `kill`: whether its loss kills the holder.
+    /// Registers a confirmed name.
     Confirm {
         name: String,
-        #[serde(default)]
-        kill: bool,
         #[serde(default)]
         timeout_ms: Option<u64>,
     },
@@ -356,7 +352,6 @@ words! {
         Panic
     }
     Ending { Error, Normal, Kill, Shutdown, Panic }
-    Conflict { NotifyLoser, KillLoser, NotifyBoth, KeepLater }
     Group { Red, Blue }
     Factory { Player, Missing, Panics }
     Overflow { Reject, DropNewest, DropOldest, ExitReceiver }

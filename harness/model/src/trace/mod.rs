@@ -5,8 +5,8 @@ mod drill_name;
 mod record;
 
 pub(crate) use act::{
-    Act, Combination, Conflict, Drill, Ending, FLOOD_SETTLES_MS, Factory, Flood, Group, Handling, How,
-    Mailbox, OpId, Overflow, Pattern, Restart, RoleArgs, SLOW_MS, Spawn, Strategy, Supervision, Via,
+    Act, Combination, Drill, Ending, FLOOD_SETTLES_MS, Factory, Flood, Group, Handling, How, Mailbox, OpId,
+    Overflow, Pattern, Restart, RoleArgs, SLOW_MS, Spawn, Strategy, Supervision, Via,
 };
 pub(crate) use drill_name::DrillName;
 pub(crate) use record::{

@@ -130,13 +130,6 @@ pub(crate) enum Entry {
         pid: Pid,
         reason: ExitReason,
     },
-    NameConflict {
-        name: String,
-        kept: bool,
-    },
-    NameLost {
-        name: String,
-    },
     /// The `terminate` of a server was called.
     Terminate {
         reason: ExitReason,

@@ -250,6 +250,10 @@ impl Behaviours {
         Some(self.all.get(behaviour)?(runtime, setup))
     }
 
+    pub(crate) fn has(&self, behaviour: &str) -> bool {
+        self.all.contains_key(behaviour)
+    }
+
     /// Makes every behaviour a factory of a node. `setup` is what its processes start with, but for label and
     /// arguments.
     pub(crate) fn register_factories(&self, node: &ClusterNode, setup: &Setup) {

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use regatta::ExitReason;
 use regatta::actor::AbnormalExit;
+use regatta::{ExitReason, Pid};
 use regatta_os::system::start::{has_crashed, is_killed};
 use regatta_scenario::secrets::cut;
 
@@ -29,7 +29,16 @@ impl SharedState {
         }
     }
 
+    /// Lists a process among the `downs`, whether it has ended or has trapped the signal.
+    pub(super) fn lost_name(&self, process: Pid) {
+        self.notified(process, process, "name", &ExitReason::custom("lost"), None);
+    }
+
     fn record_exit(&self, node: &str, exit: &AbnormalExit) {
+        // The cluster has decided so, and the process has not failed.
+        if exit.reason.is_name_lost() {
+            return self.lost_name(exit.pid);
+        }
         let name = exit.names.first().map(ToString::to_string);
         let label = exit.label.as_deref().map(str::to_owned).or(name);
         let label = label.unwrap_or_else(|| exit.initial_call.to_owned());

@@ -231,6 +231,11 @@ impl Inbox {
             {
                 return Break(None);
             }
+            Received::Exit { from, reason }
+                if reason.is_name_lost() && from == self.context.runtime().node_pid() =>
+            {
+                self.shared.lost_name(me);
+            }
             Received::Exit { from, reason } => {
                 if self.unlinked.contains(&from) {
                     self.tally.lock().uninvited += 1;
@@ -245,13 +250,6 @@ impl Inbox {
                     self.senders.entry(pid).and_modify(|sequence| sequence.has_ended = true);
                 }
                 self.shared.notified(me, pid, "monitor", &reason, Some(reference));
-            }
-            Received::NameConflict { other, kept, .. } => {
-                let result = ExitReason::custom(if kept { "kept" } else { "lost" });
-                self.shared.notified(me, other, "name", &result, None);
-            }
-            Received::NameLost { .. } => {
-                self.shared.notified(me, me, "name", &ExitReason::custom("unconfirmed"), None);
             }
             _ => {}
         }

@@ -78,6 +78,8 @@ pub enum NodeCommand {
     IsIdle,
     /// Replies the label of a process, as an `Option<String>`.
     Label { process: Pid },
+    /// Replies whether a process is a server that drops messages of bytes.
+    IgnoresMessages { process: Pid },
     /// Check what must hold at the end of every run. Replies the check and a message for each problem.
     Check,
     /// Apply these rules to what the node sends.

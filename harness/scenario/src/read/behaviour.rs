@@ -121,6 +121,10 @@ impl Fields<'_> {
         built_in.chain(self.context.vocabulary.of_processes())
     }
 
+    pub(super) fn has_own_behaviours(&self) -> bool {
+        self.context.vocabulary.of_processes().next().is_some()
+    }
+
     /// A behaviour that is built in or registered.
     pub(super) fn behaviour(&self, key: &'static str) -> Found<'_, String> {
         let schema =

@@ -216,8 +216,12 @@ fn register(f: &Fields<'_>) -> Action {
 fn spawn(f: &Fields<'_>) -> Spawn {
     let expect = f.word("expect").or_default();
     // A node refuses a factory that it does not have, and a scenario may provoke that.
-    let factory =
-        if expect == SpawnResult::Refused { f.text("factory", "counter") } else { f.behaviour("factory") };
+    // Your own code may register any factory.
+    let factory = if expect == SpawnResult::Refused || f.has_own_behaviours() {
+        f.text("factory", "counter")
+    } else {
+        f.behaviour("factory")
+    };
     let factory = factory.required();
     let (name, global) = (f.name("name", "counter").optional(), f.name("global", "svc/counter").optional());
     let label = f.text("label", "worker").optional().or_else(|| global.clone()).or_else(|| name.clone());

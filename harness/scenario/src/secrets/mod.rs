@@ -12,7 +12,7 @@
 mod escapes;
 mod passwords;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::{env, iter};
@@ -27,8 +27,8 @@ use crate::Scenario;
 /// The values that a scenario takes from the environment.
 #[derive(Default)]
 pub struct Secrets {
-    /// What to look for, by its first bytes.
-    traces: HashMap<[u8; BYTES_MIN], Vec<Trace>>,
+    /// What to look for, by its first bytes. A new hash map would change the seeds of a simulated service.
+    traces: BTreeMap<[u8; BYTES_MIN], Vec<Trace>>,
 }
 
 /// Bytes that give a value away, or a part of it.

@@ -47,10 +47,30 @@ impl ScenarioRunner {
         // A timeout comes at the deadline, and the step has to wait longer.
         let deadline = if expect == CallResult::Timeout { within / 2 } else { within };
         let called = match self.look_up(&node.name, to).await {
-            Ok(target) => node.ask(NodeCommand::Call { target, route: to.clone(), payload, deadline }).await,
+            Ok(target) => tokio::select! {
+                biased;
+                reply = node.ask(NodeCommand::Call { target, route: to.clone(), payload, deadline }) => reply,
+                () = self.is_ignored_by(target), if expect == CallResult::Reply => return Err(TYPED_SERVER.to_owned().into()),
+            },
             Err(error) => Err(error),
         };
         compare(expect, called)
+    }
+
+    /// Completes if the process turns out to be a typed server, which has dropped the request.
+    async fn is_ignored_by(&self, process: Pid) {
+        let cluster = &self.session.cluster;
+        // An earlier build does not know the question.
+        while !self.session.scenario.uses_previous_build() {
+            tokio::time::sleep(ASK_EVERY).await;
+            let node = cluster.node_of(process).and_then(|node| cluster.unpaused(&node.name).ok());
+            if let Some(node) = node
+                && matches!(node.ask(NodeCommand::IgnoresMessages { process }).await, Ok(true))
+            {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
     }
 
     /// The step `act`. It fails only if the mailbox refuses the request, so that faults may strike at any moment around it.
@@ -91,3 +111,7 @@ impl ScenarioRunner {
         compare(spawn.expect, spawned.map(|_| Value::Null))
     }
 }
+
+const ASK_EVERY: Duration = Duration::from_millis(250);
+const TYPED_SERVER: &str = "the process is a typed server, which cannot read the request of this step; call it with \
+                            `attach = { to = NODE, run = \"call NAME --request JSON\" }`, or add it with `add_server_proxy`";

@@ -602,6 +602,12 @@ fn run_own(processes: &[&str], steps: &[&str]) -> RunReport {
         setup.cluster_node().expect("it runs").register_global("ann", child.pid());
         child.join().await;
     });
+    // Its factory is no behaviour, and makes a process that ends with its arguments.
+    behaviours.add("teacher", |_, setup| async move {
+        setup.cluster_node().expect("it runs").register_spawnable("worker", |runtime, args| {
+            runtime.spawn(|_| async { ExitReason::custom(args) }).pid()
+        });
+    });
     behaviours.add("fragile", |mut inbox, setup| async move {
         let node = setup.cluster_node().expect("it runs");
         let _message = inbox.next().await;
@@ -614,6 +620,26 @@ fn run_own(processes: &[&str], steps: &[&str]) -> RunReport {
     let mut cells = cells.unwrap_or_else(|problems| panic!("{problems}"));
     let options = RunOptions { behaviours, explain: true, ..RunOptions::default() };
     run(Arc::new(cells.swap_remove(0)), World::Sim, &options)
+}
+
+#[test]
+fn a_step_spawns_from_a_factory_of_the_service_on_any_node() {
+    for on in ["n1", "n2"] {
+        let spawn = format!(
+            "spawn = {{ from = 'n1', on = '{on}', factory = 'worker', args = {{ n = 7 }}, monitor = true }}"
+        );
+        let told = r#"await = "downs.exists(d, d.process == 'worker' && d.reason == '{\"n\":7}')""#;
+        let report = run_own(&["on = 'n'\nbehaviour = 'teacher'"], &[UP, &spawn, told]);
+        assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+    }
+}
+
+#[test]
+fn a_call_that_a_typed_server_cannot_read_fails_at_once_with_the_remedy() {
+    let server = "on = 'n2'\nbehaviour = 'forward'\nargs = { to = 'none' }";
+    let report = run_own(&[server], &[UP, "call = { from = 'n1', to = 'forward' }"]);
+    assert!(report.findings[0].message.contains("`add_server_proxy`"), "{:#?}", report.findings);
+    assert!(report.virtual_time < Some(Duration::from_secs(1)), "{:?}", report.virtual_time);
 }
 
 #[test]

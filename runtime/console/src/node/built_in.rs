@@ -100,9 +100,6 @@ impl Server for BuiltIn {
 
     async fn info(&mut self, received: Received, ctx: &mut Context) -> Next {
         match (self.behaviour, received) {
-            (_, Received::NameConflict { kept: false, .. }) => {
-                self.stand_by("another node registered the name first", ctx);
-            }
             (_, Received::Message(text)) if text == CLAIM => self.take_over(ctx),
             (Behaviour::Counter, Received::Message(_)) => self.count += 1,
             (Behaviour::Relay, Received::Message(text)) => {

@@ -91,9 +91,6 @@ impl Engine {
                     ballots.seen = 0;
                 }
             }
-            ControlBody::Yielded(yielded) => {
-                check_claim(&mut authorizer, request, &yielded.claim.as_ref()?.name, false, host).ok()?;
-            }
             _ => authorizer.check(request, TargetRef::Name(self.me.name.as_str()), host).ok()?,
         }
         Some(body)

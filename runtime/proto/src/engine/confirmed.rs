@@ -13,7 +13,7 @@ use crate::constants::drawn;
 use crate::host::{Event, Host};
 use crate::id::{Name, NodeName, Pid};
 use crate::limits::NEVER;
-use crate::registry::{ClaimError, ConfirmError, ConflictPolicy, Owner, Quorum};
+use crate::registry::{ClaimError, ConfirmError, Owner, Quorum};
 use crate::wire::control::{Ballots, ControlBody, Verdict, Vote, Votes};
 
 /// Ballots per control message. With the longest names it stays below the limit of a control frame.
@@ -30,8 +30,6 @@ pub struct ConfirmRequest {
     pub serial: u64,
     /// Which nodes have to agree.
     pub quorum: Quorum,
-    /// What happens if the process loses the name to another claim.
-    pub policy: ConflictPolicy,
     /// How long the request may take.
     pub deadline: Duration,
 }
@@ -112,7 +110,7 @@ impl Engine {
         is_fenced: bool,
         host: &mut impl Host,
     ) {
-        let ConfirmRequest { call, name, serial, quorum, policy, deadline } = request;
+        let ConfirmRequest { call, name, serial, quorum, deadline } = request;
         // A process may have its ordinary registration confirmed.
         let is_another = |owner: &Owner| owner.pid != Pid::new(self.me.incarnation, serial);
         let refused = if self.shut_down {
@@ -132,7 +130,7 @@ impl Engine {
             return host.event(Event::ConfirmEnded { call, result: Err(error) });
         }
         let deadline = now + deadline.min(NEVER);
-        self.claimant.begin(now, name, Attempt { call, serial, quorum, policy, deadline, is_fenced });
+        self.claimant.begin(now, name, Attempt { call, serial, quorum, deadline, is_fenced });
         self.run_confirmed_timers(now, host);
     }
 
@@ -194,9 +192,9 @@ impl Engine {
                         .retain(|ballot| ballot.name != released.name || ballot.token > released.token);
                     self.ballots.released.push(released);
                 }
-                ClaimantAction::Confirmed { call, name, serial, token, policy } => {
+                ClaimantAction::Confirmed { call, name, serial, token } => {
                     self.voter.won(name.as_str(), &self.me, token.raw());
-                    let changes = self.names.claim_confirmed(name, serial, policy, token, host.wall_ms());
+                    let changes = self.names.claim_confirmed(name, serial, token, host.wall_ms());
                     self.report(changes, host);
                     self.names_changed(now);
                     host.event(Event::ConfirmEnded { call, result: Ok(token) });
@@ -205,12 +203,11 @@ impl Engine {
                     host.event(Event::ConfirmEnded { call, result: Err(error) });
                 }
                 ClaimantAction::Lost { name, serial, token } => {
-                    let policy = self.names.policy(name.as_str());
                     if let Some(change) = self.names.withdraw(name.as_str(), serial) {
                         self.report(vec![change], host);
                         self.names_changed(now);
                     }
-                    host.event(Event::ConfirmationLost { name, serial, token, policy });
+                    host.event(Event::ConfirmationLost { name, serial, token });
                 }
             }
         }
@@ -306,5 +303,5 @@ impl Engine {
 /// node stay, so only the voters can tell whether a confirmed one still holds.
 fn certain_owner(names: &Names, peers: &PeerTable, me: &NodeName, name: &Name) -> Option<Owner> {
     let is_heard = |node: &NodeName| node == me || peers.live(node.as_str()).is_some();
-    names.owner(name.as_str()).filter(|owner| owner.token.is_none() || is_heard(&owner.node))
+    names.leader(name.as_str()).filter(|owner| owner.token.is_none() || is_heard(&owner.node))
 }

@@ -143,10 +143,6 @@ impl Engine {
                 self.go_live(now, connection, host)
             }
             (_, Phase::Live, ControlBody::Names(names)) => self.handle_names(now, connection, names, host),
-            (_, Phase::Live, ControlBody::Yielded(yielded)) => {
-                self.handle_yielded(connection, &yielded, host);
-                Ok(())
-            }
             (_, Phase::Live, ControlBody::Ballots(ballots)) => {
                 self.handle_ballots(now, connection, &ballots, host)
             }

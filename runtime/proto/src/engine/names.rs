@@ -13,7 +13,7 @@ use crate::constants::drawn;
 use crate::host::{Event, Host};
 use crate::id::{Name, Pid};
 use crate::limits::GROUP_JOINS_MAX;
-use crate::registry::{ClaimError, ConflictPolicy, Owner};
+use crate::registry::{ClaimError, Owner};
 use crate::wire::control;
 
 impl Engine {
@@ -45,14 +45,10 @@ impl Engine {
         now: Instant,
         name: Name,
         serial: u64,
-        policy: ConflictPolicy,
         host: &mut impl Host,
     ) -> Result<(), ClaimError> {
-        if let Some(owner) = self.names.owner(name.as_str()).or_else(|| self.claimed_here(name.as_str())) {
-            return Err(ClaimError::Taken(owner));
-        }
-        self.may_claim(1)?;
-        self.names.claim(name.clone(), serial, policy, host.wall_ms()).map_err(ClaimError::Taken)?;
+        self.may_claim_name(&name)?;
+        self.names.claim(name.clone(), serial, host.wall_ms()).map_err(ClaimError::Taken)?;
         let pid = Pid::new(self.me.incarnation, serial);
         let owner = Owner { node: self.me.name.clone(), pid, token: None };
         host.event(Event::NameOwner { name, owner: Some(owner) });
@@ -60,10 +56,42 @@ impl Engine {
         Ok(())
     }
 
-    /// Changes the conflict policy of this node's claim to a name, unless that claim is confirmed. The claim keeps its age.
-    pub fn set_conflict_policy(&mut self, now: Instant, name: &Name, policy: ConflictPolicy) {
-        if self.names.set_policy(name, policy) {
+    /// [`register`](Self::register) for a starting server. The name has no owner on any node until the server has [won](Self::win).
+    ///
+    /// # Errors
+    /// [`ClaimError`]. Nothing changed.
+    pub fn compete(
+        &mut self,
+        now: Instant,
+        name: Name,
+        serial: u64,
+        host: &mut impl Host,
+    ) -> Result<(), ClaimError> {
+        self.may_claim_name(&name)?;
+        self.names.compete(name, serial, host.wall_ms()).map_err(ClaimError::Taken)?;
+        self.names_changed(now);
+        Ok(())
+    }
+
+    /// Makes a local process the owner of a name, if it still competes for it.
+    pub fn win(&mut self, now: Instant, name: &Name, serial: u64, host: &mut impl Host) {
+        let changes = self.names.win(name, serial);
+        if !changes.is_empty() {
+            self.report(changes, host);
             self.names_changed(now);
+        }
+    }
+
+    /// The process whose claim to a name wins so far, even if it still competes.
+    #[must_use]
+    pub fn leader(&self, name: &str) -> Option<Owner> {
+        self.names.leader(name)
+    }
+
+    fn may_claim_name(&self, name: &Name) -> Result<(), ClaimError> {
+        match self.names.leader(name.as_str()).or_else(|| self.claimed_here(name.as_str())) {
+            Some(owner) => Err(ClaimError::Taken(owner)),
+            None => self.may_claim(1),
         }
     }
 
@@ -140,16 +168,6 @@ impl Engine {
     }
 
     fn send_updates(&mut self, now: Instant, host: &mut impl Host) {
-        for (winner, claim) in std::mem::take(&mut self.yielded) {
-            let Some(index) = self.peers.live(winner.as_str()) else { continue };
-            let Some(Some(connection)) = self.connections.get_mut(index as usize) else { continue };
-            match connection
-                .send_control(control::ControlBody::Yielded(control::Yielded { claim: Some(claim) }))
-            {
-                Ok(()) => self.mark_dirty(index),
-                Err(refusal) => self.end(now, index, (&refusal).into(), Some(&refusal), host),
-            }
-        }
         let Some(messages) = self.names.take_updates() else {
             let live: Vec<ConnectionIndex> = self.peers.live_connections().collect();
             for index in live {
@@ -220,51 +238,9 @@ impl Engine {
             host.event(match change {
                 Change::Owner { name, owner } => Event::NameOwner { name, owner },
                 Change::Member { group, pid, count } => Event::GroupMember { group, pid, count },
-                Change::Lost { name, serial, claimed_at, winner, policy } => {
-                    // The winner's node may never have received the claim that was just withdrawn.
-                    let name_text = name.to_string();
-                    let claim = control::Claim { name: name_text, serial, claimed_at, ..Default::default() };
-                    self.yielded.push((winner.node.clone(), claim));
-                    Event::NameLost { name, serial, winner, policy }
-                }
-                Change::Kept { name, serial, loser, policy } => {
-                    Event::NameKept { name, serial, loser, policy }
-                }
-                Change::Conflict { name, serial, other, claimed_at } => {
-                    Event::NameConflict { name, serial, other, claimed_at }
-                }
+                Change::Lost { name, serial, winner } => Event::NameLost { name, serial, winner },
             });
         }
-    }
-
-    /// Applies the program's decision on an [`Event::NameConflict`]: the local process keeps the name, or
-    /// yields it.
-    pub fn resolve(
-        &mut self,
-        now: Instant,
-        name: &str,
-        serial: u64,
-        claimed_at: u64,
-        keeps: bool,
-        host: &mut impl Host,
-    ) {
-        let changes = self.names.resolve(name, serial, claimed_at, keeps);
-        self.report(changes, host);
-        if self.names.has_updates() {
-            self.names_changed(now);
-        }
-    }
-
-    /// A peer withdrew its claim because a local process holds the name.
-    pub(super) fn handle_yielded(
-        &mut self,
-        connection: &PeerConnection,
-        yielded: &control::Yielded,
-        host: &mut impl Host,
-    ) {
-        let peer = connection.peer_id();
-        let kept = yielded.claim.as_ref().and_then(|claim| self.names.handle_yielded(peer, claim));
-        self.report(kept.into_iter().collect(), host);
     }
 
     /// A peer sent changes to its claims.

@@ -73,8 +73,6 @@ pub struct Engine {
     /// When to announce name changes, and the earliest time of the next announcement after that.
     pub(super) names_due: Option<Instant>,
     pub(super) names_again: Option<Instant>,
-    /// Claims withdrawn in favour of a peer's. The peer is informed with the next announcement.
-    pub(super) yielded: Vec<(NodeName, control::Claim)>,
     /// The claimant's half of confirmed names; `voter` is the other.
     pub(super) claimant: Claimant,
     pub(super) voter: Voter,
@@ -168,7 +166,6 @@ impl Engine {
             names: Names::new(id.clone(), limits.names_per_peer_max),
             names_due: None,
             names_again: None,
-            yielded: Vec::new(),
             claimant: Claimant::new(limits.lease, id.seed()),
             voter: Voter::new(limits.lease, limits.confirmed_names_max),
             admission: Admission::default(),

@@ -120,10 +120,10 @@ pub struct Claim {
     /// When the claim was made, as a hybrid logical clock.
     #[prost(fixed64, tag = "3")]
     pub claimed_at: u64,
-    /// Whether the program decides if another node claims the name too.
+    /// Only a part of the digest. A node of 0.1 may set it.
     #[prost(bool, tag = "4")]
     pub resolves: bool,
-    /// The latest other claim that the program decided against; 0 if there is none.
+    /// The highest value while a start competes for the name. Otherwise only a part of the digest.
     #[prost(fixed64, tag = "5")]
     pub kept_against: u64,
     /// The token under which a majority confirmed the name; 0 if it was only registered.
@@ -202,14 +202,6 @@ pub struct NamesExchange {
     /// How many of the receiver's questions the sender has answered.
     #[prost(uint64, tag = "2")]
     pub answered: u64,
-}
-
-/// The sender withdrew this claim because the receiver has a better one.
-#[derive(Clone, PartialEq, Message)]
-pub struct Yielded {
-    /// The withdrawn claim, which the receiver may never have seen.
-    #[prost(message, optional, tag = "1")]
-    pub claim: Option<Claim>,
 }
 
 /// Requests a vote for a name.
@@ -395,7 +387,7 @@ pub struct Connections {
 #[derive(Clone, PartialEq, Message)]
 pub struct Control {
     /// The content; `None` if its kind is unknown.
-    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 12, 13")]
     pub body: Option<ControlBody>,
     /// Whether a peer that does not know this kind must close the connection.
     #[prost(bool, tag = "15")]
@@ -426,9 +418,6 @@ pub enum ControlBody {
     /// Connections of a node.
     #[prost(message, tag = "7")]
     Connections(Connections),
-    /// A claim that lost to the receiver's.
-    #[prost(message, tag = "8")]
-    Yielded(Yielded),
     /// Requests to a voter.
     #[prost(message, tag = "9")]
     Ballots(Ballots),

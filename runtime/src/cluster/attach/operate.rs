@@ -13,12 +13,12 @@ use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, describe};
 use super::serve::{Body, ready};
 use crate::actor::foreign;
+use crate::actor::registry::GlobalUse;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::Encoded;
 use crate::attach::{Action, Forget, JsonCall, Operate, Operated, Target};
 use crate::cluster::access::{Audited, Operation, Right, Verb};
 use crate::cluster::core::Core;
-use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
 use crate::cluster::spawn::Made;
 use crate::cluster::state::attach::Asker;
@@ -161,7 +161,7 @@ impl Core {
         }
         let Made { pid: child, is_new, .. } =
             self.call_factory(factory, request.payload).map_err(|error| error.to_string())?;
-        let named = name.map_or(Ok(()), |name| self.register_global(name, child, OnConflict::default()));
+        let named = name.map_or(Ok(()), |name| self.register_global(name, child, GlobalUse::Registered));
         if named.is_err() && is_new {
             self.runtime.kill(child);
         }

@@ -8,7 +8,6 @@ use std::task::Context;
 use std::time::{Duration, Instant};
 
 use super::shared::Core;
-use crate::actor::foreign;
 use crate::cluster::state::reporters::Blocked;
 use crate::cluster::state::work::Work;
 use crate::net::driven::Driven;
@@ -72,7 +71,7 @@ impl Driven for DrivenNode {
         core.queues.awake.store(false, Ordering::SeqCst);
         let mut engine = core.engine.lock();
         let is_due = engine.poll_timeout().is_some_and(|timeout| timeout <= now);
-        let (resolvers, work) = core.drive(now, &mut engine, |_, engine, host| {
+        let ((), work) = core.drive(now, &mut engine, |_, engine, host| {
             if is_due {
                 engine.handle_timeout(now, host);
             }
@@ -88,17 +87,12 @@ impl Driven for DrivenNode {
                 engine.set_membership(now, group, serial, count);
             }
             std::mem::swap(&mut batch.ended, &mut *core.queues.ended.lock());
-            let mut resolvers = Vec::new();
             for serial in batch.ended.drain(..) {
                 engine.process_ended(now, serial, host);
                 core.children.lock().remove(serial);
-                resolvers.extend(core.resolvers.take(serial));
             }
-            resolvers
         });
         drop(engine);
-        // Foreign code, so dropped without the lock.
-        foreign::discard(resolvers);
         self.defer(work);
         if is_due {
             core.check_certificate(now);

@@ -235,14 +235,8 @@ impl NodeHost<'_> {
                 core.runtime.remote_membership(&group, pid, count);
                 self.changed();
             }
-            Event::NameLost { name, serial, winner, policy } => {
-                self.work.push(Work::NameLost { name, serial, winner, policy });
-            }
-            Event::NameKept { name, serial, loser, policy } => {
-                self.work.push(Work::NameKept { name, serial, loser, policy });
-            }
-            Event::NameConflict { name, serial, other, claimed_at } => {
-                self.work.push(Work::NameConflict { name, serial, other, claimed_at });
+            Event::NameLost { name, serial, winner } => {
+                self.work.push(Work::NameLost { loss: core.loss(name, serial), winner });
             }
             Event::ConfirmEnded { call, result } => {
                 if let Some(confirm) = core.awaited.confirms.lock().remove(&call) {
@@ -250,8 +244,8 @@ impl NodeHost<'_> {
                     let _ = confirm.send(result);
                 }
             }
-            Event::ConfirmationLost { name, serial, token, policy } => {
-                self.work.push(Work::NameUnconfirmed { name, serial, token, policy });
+            Event::ConfirmationLost { name, serial, token } => {
+                self.work.push(Work::NameUnconfirmed { loss: core.loss(name, serial), token });
             }
             Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) } => {
                 self.spawn(

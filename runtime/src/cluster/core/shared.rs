@@ -11,7 +11,7 @@ use parking_lot::{Mutex, RwLock};
 use regatta_proto::connection::buffers::BodyBuffers;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::Engine;
-use regatta_proto::id::{NodeId, Pid};
+use regatta_proto::id::{Name, NodeId, Pid};
 use regatta_proto::limits::TooLarge;
 
 use crate::actor::{Runtime, SendError, current};
@@ -30,9 +30,8 @@ use crate::cluster::state::peers::Peers;
 use crate::cluster::state::progress::Progress;
 use crate::cluster::state::queues::Queues;
 use crate::cluster::state::reporters::Reporters;
-use crate::cluster::state::resolvers::Resolvers;
 use crate::cluster::state::standing::Standing;
-use crate::cluster::state::work::Work;
+use crate::cluster::state::work::{Loss, Work};
 use crate::net::ReceiveBuffer;
 
 /// The shared state of one node.
@@ -61,8 +60,6 @@ pub(crate) struct Core {
 
     /// Global names as this node sees them, readable without the engine's lock.
     pub(crate) names: RwLock<NameTable>,
-    /// Resolvers of name conflicts, by the local process that holds the name.
-    pub(crate) resolvers: Resolvers,
     pub(crate) factories: Factories,
     pub(crate) children: Mutex<Children>,
     pub(crate) attach: AttachState,
@@ -121,7 +118,6 @@ impl Core {
             receive_buffer: OnceLock::new(),
             peers: Peers::default(),
             names: RwLock::default(),
-            resolvers: Resolvers::default(),
             factories: Factories::default(),
             children: Mutex::default(),
             attach: AttachState::default(),
@@ -171,6 +167,12 @@ impl Core {
     /// Tells the tasks that wait for a change.
     pub(crate) fn changed(&self) {
         self.changes.advance(|count| count + 1);
+    }
+
+    /// To be called under the engine's lock. Afterwards, the process may already have tried for the name again.
+    pub(super) fn loss(&self, name: Name, serial: u64) -> Loss {
+        let pid = Pid::new(self.id.incarnation, serial);
+        Loss { usage: self.runtime.global_use(name.as_str(), pid), name, pid }
     }
 
     /// Whether the node hands its work over, or has done so.

@@ -95,7 +95,6 @@ impl Core {
         // In this order, they are gone when `ended` returns, and one that holds the node's last handle starts no shutdown.
         self.life.advance(Stage::Closing);
         self.factories.clear();
-        self.resolvers.clear();
         self.life.advance(Stage::Over);
         self.peers.clear();
         // Wakes those that wait for a connection.

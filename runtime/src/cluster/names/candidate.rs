@@ -7,7 +7,7 @@ use regatta_proto::id::Name;
 use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
-use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum, Tenure};
+use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum, Tenure};
 use crate::actor::cell::{IS_SERVER, RUNS_UNIQUE_SERVER};
 use crate::actor::{Context, ProcessHandle, Received};
 use crate::cluster::core::{Core, UNIQUE_GRACE};
@@ -57,9 +57,9 @@ impl Candidate {
             let (confirm, confirmed) = oneshot::channel();
             let mut body =
                 Body { core: self.core.clone(), process: start(&self.ctx, confirmed), is_counted: false };
-            let options = ConfirmName { quorum: self.quorum, deadline: Some(ATTEMPT), on_loss: OnLoss::Kill };
+            let options = ConfirmName { quorum: self.quorum, deadline: Some(ATTEMPT) };
             let outcome =
-                core.register_confirmed(self.name.clone(), body.process.pid(), options, Tenure::Lease).await;
+                core.register_confirmed(self.name.clone(), body.process.pid(), options, Tenure::Unique).await;
 
             match outcome {
                 Ok(token) if body.may_start(&core, &self.name) => {

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use regatta_proto::engine::ConfirmRequest;
 use regatta_proto::id::{Name, ParseIdError, Pid};
-use regatta_proto::registry::ConflictPolicy;
 pub use regatta_proto::registry::{FencingToken, Quorum};
 use thiserror::Error;
 use tokio::sync::oneshot;
 
+use crate::actor::RegisterError;
 use crate::actor::registry::GlobalUse;
-use crate::actor::{Received, RegisterError};
 use crate::cluster::core::Core;
 use crate::cluster::node::ClusterNode;
 use crate::cluster::state::concerns::Concern;
@@ -31,18 +30,6 @@ pub struct ConfirmName {
     /// Allow for nodes that have just started: a node does not vote during its first
     /// [`Limits::lease`](crate::Limits::lease), 3 s by default.
     pub deadline: Option<Duration>,
-    /// What happens to the process if it loses the name.
-    pub on_loss: OnLoss,
-}
-
-/// What happens to a process that loses a confirmed name because its node can no longer reach a majority.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum OnLoss {
-    /// It receives [`Received::NameLost`].
-    #[default]
-    Notify,
-    /// It is killed.
-    Kill,
 }
 
 /// Why a name was not confirmed. The process does not hold it, and the votes that it had received are
@@ -121,7 +108,8 @@ impl ClusterNode {
     /// The process gets the name once a majority of the nodes has confirmed that no other process holds it.
     /// It keeps the name for as long as a majority goes on confirming that; the node asks four times per
     /// [`Limits::lease`](crate::Limits::lease). On the minority side of a split no process gets the name, and
-    /// a process that holds it loses it before the majority may give it to another.
+    /// a process that holds it loses it before the majority may give it to another. It then gets an exit signal with
+    /// [`ExitReason::name_lost`](crate::ExitReason::name_lost), at which a server stops in order.
     ///
     /// With a [roster](crate::cluster::Roster), the database confirms the name instead, and [`ConfirmName::quorum`] has no effect.
     /// The process loses the name when its node has not reached the database for a lease, or stands aside.
@@ -202,6 +190,8 @@ pub(crate) enum Tenure {
     Lease,
     /// Until its node learns that the roster no longer lists it.
     Fenced,
+    /// As with `Lease`, and the process is killed then.
+    Unique,
 }
 
 impl Core {
@@ -212,7 +202,7 @@ impl Core {
         options: ConfirmName,
         tenure: Tenure,
     ) -> Result<FencingToken, ConfirmNameError> {
-        let ConfirmName { quorum, deadline, on_loss } = options;
+        let ConfirmName { quorum, deadline } = options;
         // Tracked first: from now on, names are withdrawn when the process ends.
         if pid.incarnation() != self.id.incarnation || !self.runtime.track(pid) {
             return Err(ConfirmNameError::NoProc);
@@ -227,12 +217,12 @@ impl Core {
             return Err(ConfirmNameError::Taken { node: self.id.name.to_string() });
         }
 
-        self.runtime.add_global_name(name.clone(), pid, GlobalUse::Registered).map_err(
-            |error| match error {
-                RegisterError::Taken { .. } => ConfirmNameError::Taken { node: self.id.name.to_string() },
-                _ => ConfirmNameError::NoProc,
-            },
-        )?;
+        let usage =
+            if matches!(tenure, Tenure::Unique) { GlobalUse::Exclusive } else { GlobalUse::Registered };
+        self.runtime.add_global_name(name.clone(), pid, usage).map_err(|error| match error {
+            RegisterError::Taken { .. } => ConfirmNameError::Taken { node: self.id.name.to_string() },
+            _ => ConfirmNameError::NoProc,
+        })?;
         let call = self.awaited.number();
         let (done, outcome) = oneshot::channel();
         self.awaited.confirms.lock().insert(call, done);
@@ -242,10 +232,6 @@ impl Core {
             name: name.clone(),
             serial: pid.serial(),
             quorum,
-            policy: match on_loss {
-                OnLoss::Notify => ConflictPolicy::NotifyLoser,
-                OnLoss::Kill => ConflictPolicy::KillLoser,
-            },
             deadline: deadline.unwrap_or(self.awaited.call_timeout),
         };
         self.confirm(request, tenure);
@@ -282,7 +268,7 @@ impl Core {
         self.with_engine(|now, engine, host| {
             self.withdraw_if_ended(now, engine, &request.name, host);
             match tenure {
-                Tenure::Lease => engine.confirm(now, request, host),
+                Tenure::Lease | Tenure::Unique => engine.confirm(now, request, host),
                 Tenure::Fenced => engine.confirm_fenced(now, request, host),
             }
         });
@@ -290,21 +276,6 @@ impl Core {
             // Wakes the task of the roster.
             self.changed();
         }
-    }
-
-    /// A majority no longer confirms a name of a local process. The engine has withdrawn the claim already.
-    pub(crate) fn name_unconfirmed(
-        &self,
-        name: &Name,
-        serial: u64,
-        token: FencingToken,
-        policy: ConflictPolicy,
-    ) {
-        let pid = Pid::new(self.id.incarnation, serial);
-        let node = &self.id.name;
-        let arbiter = if self.standing.get().is_some() { "the roster" } else { "a majority" };
-        tracing::warn!(%node, %name, %pid, %token, "lost a global name: {arbiter} no longer confirms it");
-        self.handle_loss(name, pid, policy, Received::NameLost { name: name.clone(), token });
     }
 }
 
@@ -329,8 +300,7 @@ impl Drop for Attempting<'_> {
         if !self.confirmed {
             let (name, serial) = (self.name.as_str(), self.pid.serial());
             self.core.with_engine(|now, engine, host| engine.cancel_confirm(now, name, serial, host));
-            // A server may have lost the name under which it was started while it waited.
-            self.core.end_registration(name, self.pid);
+            self.core.clear_registration(name, self.pid);
         }
     }
 }

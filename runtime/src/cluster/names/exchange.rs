@@ -26,12 +26,12 @@ impl Core {
     }
 
     /// Begins the exchanges at once. The future ends when each peer has answered or is disconnected, or after `timeout`.
-    /// It does not wait for a peer of a release without exchanges.
+    /// It does not wait for a peer of a release without exchanges. Returns the peers that have answered.
     pub(crate) fn exchange_names(
         &self,
         peers: &[Arc<Outbox>],
         timeout: Duration,
-    ) -> impl Future<Output = ()> + Send + use<> {
+    ) -> impl Future<Output = Vec<Arc<Outbox>>> + Send + use<> {
         let mut exchanges = Vec::new();
         self.with_engine(|now, engine, host| {
             for outbox in peers {
@@ -40,21 +40,28 @@ impl Core {
                 if outcome.is_ok() {
                     engine.exchange_names(now, outbox.connection, call, timeout, host);
                 }
-                exchanges.push((outbox.peer.name.clone(), outcome));
+                exchanges.push((outbox.clone(), outcome));
             }
         });
 
         let node = self.id.name.clone();
         async move {
-            for (peer, outcome) in exchanges {
+            let mut answered = Vec::new();
+            for (outbox, outcome) in exchanges {
                 let result = match outcome {
                     Ok(outcome) => outcome.await.unwrap_or(Err(CallError::ConnectionLost)),
                     Err(error) => Err(error),
                 };
-                if let Err(cause @ (CallError::Timeout | CallError::TooMany)) = result {
-                    tracing::warn!(%node, %peer, %cause, "a start goes on although a peer may see other global names");
+                match result {
+                    Ok(_) => answered.push(outbox),
+                    Err(cause @ (CallError::Timeout | CallError::TooMany)) => {
+                        let peer = &outbox.peer.name;
+                        tracing::warn!(%node, %peer, %cause, "a start goes on although a peer may see other global names");
+                    }
+                    Err(_) => {}
                 }
             }
+            answered
         }
     }
 }

@@ -14,7 +14,6 @@ use regatta_proto::host::Host;
 use regatta_proto::id::{Name, Pid};
 use regatta_proto::registry::{ClaimError, Owner};
 
-use super::conflict::OnConflict;
 use crate::actor::RegisterError;
 use crate::actor::registry::GlobalUse;
 use crate::cluster::core::Core;
@@ -27,9 +26,10 @@ impl ClusterNode {
     ///
     /// The process is also registered locally under this name. Both registrations end with the process. If
     /// two nodes register the same name before they hear of each other, the earlier registration wins on all
-    /// nodes, and the loser is notified. A server should rather [start under its name](crate::Runtime::start_global).
+    /// nodes. The loser gets an exit signal with [`ExitReason::name_lost`](crate::ExitReason::name_lost), at which a server stops
+    /// in order. A server should rather [start under its name](crate::Runtime::start_global).
     ///
-    /// Registering a name that the process already has succeeds, and changes only what happens in a conflict.
+    /// Registering a name that the process already has succeeds.
     ///
     /// ```
     /// # use regatta::prelude::*;
@@ -54,29 +54,13 @@ impl ClusterNode {
     /// # Errors
     /// [`RegisterGlobalError`]. Nothing was changed.
     pub fn try_register_global(&self, name: impl Into<String>, pid: Pid) -> Result<(), RegisterGlobalError> {
-        self.try_register_global_with(name, pid, OnConflict::default())
-    }
-
-    /// [`try_register_global`](Self::try_register_global) that also sets what happens if another node
-    /// registers the same name before the two hear of each other. In any case all nodes that hear each other
-    /// agree on a single holder.
-    ///
-    /// # Errors
-    /// [`RegisterGlobalError`]. Nothing was changed.
-    pub fn try_register_global_with(
-        &self,
-        name: impl Into<String>,
-        pid: Pid,
-        on_conflict: OnConflict,
-    ) -> Result<(), RegisterGlobalError> {
         if pid.incarnation() != self.core().id.incarnation {
             return Err(RegisterGlobalError::NoProc);
         }
-        self.core().register_global(Name::new(name.into())?, pid, on_conflict)
+        self.core().register_global(Name::new(name.into())?, pid, GlobalUse::Registered)
     }
 
-    /// Removes a global name that a process of this node holds. Returns whether one did. A server that was
-    /// [started under the name](crate::Runtime::start_global) stops.
+    /// Removes a global name that a process of this node holds. Returns whether one did. The process runs on.
     pub fn unregister_global(&self, name: &str) -> bool {
         let owner = self.core().owner(name).map(|owner| owner.pid);
         let own = owner.filter(|pid| pid.incarnation() == self.core().id.incarnation);
@@ -134,31 +118,27 @@ impl Core {
         &self,
         name: Name,
         pid: Pid,
-        on_conflict: OnConflict,
+        usage: GlobalUse,
     ) -> Result<(), RegisterGlobalError> {
         let taken = |node: &str| RegisterGlobalError::Taken { node: node.to_owned() };
         // Tracked first: from now on, names are withdrawn when the process ends.
         if !self.runtime.track(pid) {
             return Err(RegisterGlobalError::NoProc);
         }
-        let policy = on_conflict.policy();
-        // Before the claim, because the resolver may be called as soon as there is one.
-        if let OnConflict::Resolve(resolver) = on_conflict {
-            self.resolvers.put(pid.serial(), name.clone(), resolver);
-        }
         let claimed = self.with_engine(|now, engine, host| {
-            self.runtime.add_global_name(name.clone(), pid, GlobalUse::Registered).map_err(|error| {
-                match error {
-                    RegisterError::Taken { .. } => taken(self.id.name.as_str()),
-                    _ => RegisterGlobalError::NoProc,
-                }
+            self.runtime.add_global_name(name.clone(), pid, usage).map_err(|error| match error {
+                RegisterError::Taken { .. } => taken(self.id.name.as_str()),
+                _ => RegisterGlobalError::NoProc,
             })?;
             self.withdraw_if_ended(now, engine, &name, host);
-            if engine.owner(name.as_str()).is_some_and(|owner| owner.pid == pid) {
-                engine.set_conflict_policy(now, &name, policy);
-                return Ok(());
-            }
-            engine.register(now, name.clone(), pid.serial(), policy, host).map_err(|error| match error {
+            let claimed = if engine.leader(name.as_str()).is_some_and(|leader| leader.pid == pid) {
+                Ok(())
+            } else if usage == GlobalUse::Competing {
+                engine.compete(now, name.clone(), pid.serial(), host)
+            } else {
+                engine.register(now, name.clone(), pid.serial(), host)
+            };
+            claimed.map_err(|error| match error {
                 ClaimError::Taken(owner) => taken(owner.node.as_str()),
                 ClaimError::TooMany { max } => RegisterGlobalError::TooMany { max },
             })
@@ -181,18 +161,9 @@ impl Core {
         let withdrawn =
             self.with_engine(|now, engine, host| engine.unregister(now, name, pid.serial(), host));
         if withdrawn {
-            self.end_registration(name, pid);
+            self.clear_registration(name, pid);
         }
         withdrawn
-    }
-
-    /// [`clear_registration`](Self::clear_registration), which also stops a server that was started under the name.
-    pub(super) fn end_registration(&self, name: &str, pid: Pid) {
-        if self.clear_registration(name, pid) == Some(GlobalUse::Essential)
-            && let Some(server) = self.runtime.process(pid)
-        {
-            self.runtime.stop_for_lost_name(&server);
-        }
     }
 
     /// Withdraws the names of a local process that has ended while it claimed `name`.
@@ -210,15 +181,13 @@ impl Core {
         }
     }
 
-    /// Removes the local name and the resolver of a registration that has failed or ended, unless the process still has
-    /// another claim to the name. Returns what the name meant to the process.
-    pub(super) fn clear_registration(&self, name: &str, pid: Pid) -> Option<GlobalUse> {
+    /// Removes the local name of a registration that has failed or ended, unless the process still has another claim to the name.
+    pub(super) fn clear_registration(&self, name: &str, pid: Pid) {
         // Under the engine's lock, so that a new registration keeps its local name.
-        let usage = self.read_engine(|engine| {
-            let has_claim = engine.local_claimant(name) == Some(pid.serial());
-            (!has_claim).then(|| self.runtime.remove_global_name(name, pid))
-        })?;
-        self.resolvers.forget(pid.serial(), name);
-        usage
+        self.read_engine(|engine| {
+            if engine.local_claimant(name) != Some(pid.serial()) {
+                self.runtime.remove_global_name(name, pid);
+            }
+        });
     }
 }

@@ -5,15 +5,15 @@
 //! | `global` | registers processes under global names |
 //! | `server` | the name of a server that is started under it |
 //! | `exchange` | waits until peers and this node know each other's names |
-//! | `conflict` | what happens when two nodes register the same one |
+//! | `loss` | what happens to a process that loses one |
 //! | `confirmed` | names that a majority confirms |
 //! | `unique`, `candidate` | cluster singletons; the process that runs one when its node may |
 
 mod candidate;
 pub mod confirmed;
-pub mod conflict;
 mod exchange;
 mod global;
+mod loss;
 mod server;
 mod unique;
 

@@ -1,14 +1,15 @@
 //! The global name of a server that is started under it.
 //!
-//! It is an ordinary registration, followed by an exchange of names with all connected nodes. A rival has either registered
-//! before its node answered, and then both nodes know which claim wins, or its node refuses the name from then on.
+//! The server first only competes for the name, and its node exchanges names with all connected nodes. A rival has either claimed
+//! the name before its node answered, and then both nodes know which claim wins, or its node refuses the name from then on. Only the
+//! winner then makes the name resolve, and a second exchange tells the other nodes so.
 
 use std::sync::Weak;
+use std::time::Duration;
 
 use regatta_proto::id::{Name, Pid};
 use regatta_proto::reason::ExitReason;
 
-use super::conflict::OnConflict;
 use super::exchange::REFRESH_MAX;
 use crate::actor::HolderFuture;
 use crate::actor::registry::GlobalUse;
@@ -42,13 +43,13 @@ impl Core {
 
         let timeout = self.awaited.call_timeout;
         // The starter may know of an end of which this node has not heard yet.
-        if let Some(holder) = self.owner(name.as_str()) {
-            self.exchange_names(&self.peers_of([holder.pid]), timeout).await;
+        if let Some(leader) = self.read_engine(|engine| engine.leader(name.as_str())) {
+            self.exchange_names(&self.peers_of([leader.pid]), timeout).await;
         }
 
-        // Only a rival that wins and ends at once causes another round.
+        // Only a rival that leads and then ends causes another round.
         loop {
-            let timeout = match self.register_global(name.clone(), server, OnConflict::NotifyLoser) {
+            let timeout = match self.register_global(name.clone(), server, GlobalUse::Competing) {
                 Ok(()) => timeout,
                 // The holder may itself be about to lose, and the starter will want to call the winner.
                 Err(RegisterGlobalError::Taken { .. }) => timeout.min(REFRESH_MAX),
@@ -56,27 +57,83 @@ impl Core {
             };
             let mut nodes = self.peers.all();
             nodes.retain(|outbox| !outbox.peer.is_client());
-            self.exchange_names(&nodes, timeout).await;
+            let answered = self.exchange_names(&nodes, timeout).await;
 
-            if let Some(holder) = self.settle_holder(name, server) {
+            let holder = match self.settle(name, server) {
+                Contest::Won => {
+                    // A silent node must not hold the start up twice.
+                    self.exchange_names(&answered, timeout).await;
+                    Some(server)
+                }
+                Contest::Taken(holder) => Some(holder),
+                Contest::LedBy(rival) => self.await_win(name, rival).await,
+                Contest::Open => None,
+            };
+            if let Some(holder) = holder {
                 return Ok(holder);
             }
         }
     }
 
-    /// The process that has the name now. If that is `server`, it stops from now on if it loses the name.
-    fn settle_holder(&self, name: &Name, server: Pid) -> Option<Pid> {
+    /// Makes `server` the owner if its claim has lasted. From then on, it stops if it loses the name.
+    fn settle(&self, name: &Name, server: Pid) -> Contest {
         // Under the engine's lock, so that no loss falls between the look and the mark.
-        self.read_engine(|engine| {
-            let claimant = || Some(Pid::new(self.id.incarnation, engine.local_claimant(name.as_str())?));
-            let holder = engine.owner(name.as_str()).map(|owner| owner.pid).or_else(claimant);
-            if holder == Some(server) {
+        self.with_engine(|now, engine, host| {
+            let is_alive = |pid: &Pid| !self.runtime.has_ended_here(*pid);
+            let leader = engine.leader(name.as_str()).map(|leader| leader.pid).filter(is_alive);
+            if leader == Some(server) {
+                engine.win(now, name, server.serial(), host);
                 let _has_it_already =
                     self.runtime.add_global_name(name.clone(), server, GlobalUse::Essential);
+                return Contest::Won;
+            }
+            if let Some(rival) = leader.filter(|_| engine.owner(name.as_str()).is_none()) {
+                return Contest::LedBy(rival);
             }
 
-            let local_rival = || self.runtime.whereis(name).filter(|pid| *pid != server);
-            holder.filter(|pid| !self.runtime.has_ended_here(*pid)).or_else(local_rival)
+            let claimant = || Some(Pid::new(self.id.incarnation, engine.local_claimant(name.as_str())?));
+            let local_rival = || self.runtime.whereis(name);
+            let holder = leader.or_else(claimant).filter(is_alive).or_else(local_rival);
+            holder.filter(|holder| *holder != server).map_or(Contest::Open, Contest::Taken)
         })
     }
+
+    /// Returns the rival once the name resolves to it here, so that the starter can call it at once. Returns `None` if it no longer
+    /// leads.
+    async fn await_win(&self, name: &Name, rival: Pid) -> Option<Pid> {
+        // The rival waits that long for a node that does not answer.
+        let until = self.runtime.clock().now() + self.awaited.call_timeout + REFRESH_MAX;
+        let mut changes = self.changes.subscribe();
+        loop {
+            let (leader, is_won) = self
+                .read_engine(|engine| (engine.leader(name.as_str()), engine.owner(name.as_str()).is_some()));
+            if leader.is_none_or(|leader| leader.pid != rival) || self.runtime.has_ended_here(rival) {
+                return None;
+            }
+            let now = self.runtime.clock().now();
+            let is_cut_off = !self.runtime.is_here(rival) && self.peers_of([rival]).is_empty();
+            if is_won || is_cut_off || now >= until || self.is_leaving() {
+                return Some(rival);
+            }
+
+            // A competing claim that goes away changes no owner, so no event tells of it.
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {}
+                () = self.sleep_until(now + LOOK_AGAIN) => {}
+            }
+        }
+    }
 }
+
+/// How a start stands after an exchange of names.
+enum Contest {
+    Won,
+    Taken(Pid),
+    /// Another start has the better claim, and has not won yet.
+    LedBy(Pid),
+    /// No living process claims the name.
+    Open,
+}
+
+const LOOK_AGAIN: Duration = Duration::from_millis(100);

@@ -14,7 +14,7 @@ use crate::actor::{Context, SendError};
 use crate::cluster::core::Core;
 use crate::cluster::error::SpawnError;
 use crate::cluster::node::ClusterNode;
-use crate::server::{StartError, StartFailure, Wait, is_lost_name};
+use crate::server::{StartError, StartFailure, Wait};
 use crate::supervisor::starter::{Starter, Starting};
 use crate::supervisor::{BOUNDED_WAIT, ChildSpec};
 
@@ -97,7 +97,7 @@ impl Starter for Placement {
     }
 
     fn has_failed(&self, reason: &ExitReason, _: &Context) -> bool {
-        !is_lost_name(reason) && !self.has_lost_its_node()
+        !reason.is_name_lost() && !self.has_lost_its_node()
     }
 
     fn boxed_clone(&self) -> Box<dyn Starter> {

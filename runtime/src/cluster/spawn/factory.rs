@@ -11,12 +11,12 @@ use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
 
 use crate::actor::cell::IS_SUPERVISOR;
+use crate::actor::registry::GlobalUse;
 use crate::actor::{ProcessHandle, Runtime, current, foreign};
 use crate::cluster::access::Child;
 use crate::cluster::core::Core;
 use crate::cluster::error::RegisterGlobalError;
 use crate::cluster::names::REFRESH_MAX;
-use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
 pub use crate::cluster::state::factories::Spawnable;
 use crate::cluster::state::work::{SpawnOrder, Spawner};
@@ -87,7 +87,7 @@ impl Core {
 
     /// Asks for the latest names of the nodes whose processes may be in the child's way, if there are any. The caller may have
     /// heard of the end of such a process before this node has.
-    fn refresh_names(&self, order: &SpawnOrder) -> Option<impl Future<Output = ()> + Send + use<>> {
+    fn refresh_names(&self, order: &SpawnOrder) -> Option<impl Future<Output: Send> + Send + use<>> {
         self.factories.find(order.request.factory.as_str())?;
         let holder = order.request.register.as_ref().and_then(|name| self.owner(name.as_str()));
         let peers = self.peers_of(order.predecessors().chain(holder.map(|owner| owner.pid)));
@@ -223,7 +223,7 @@ impl Core {
     }
 
     fn name_child(&self, name: &Name, made: &Made) -> Result<(), SpawnRefusal> {
-        match self.register_global(name.clone(), made.pid, OnConflict::default()) {
+        match self.register_global(name.clone(), made.pid, GlobalUse::Registered) {
             Ok(()) => Ok(()),
             // The child has ended at once, as its link or monitor will say.
             Err(RegisterGlobalError::NoProc) if made.is_new => Ok(()),

@@ -6,7 +6,7 @@
 //! | `outbox`, `waiters`, `peers` | the queue to one peer; the senders that wait for room in it; the queues to all peers |
 //! | `queues`, `work` | what waits for the network loop; what the engine leaves for later |
 //! | `awaited` | dials, calls and confirmations that are under way |
-//! | `name_table`, `resolvers` | global names as the node sees them; the resolvers of conflicts |
+//! | `name_table` | global names as the node sees them |
 //! | `standing` | the lease of the node in its roster, and whether it serves |
 //! | `factories` | the kinds of processes that peers can start |
 //! | `attach` | queries and windows of attached clients |
@@ -28,7 +28,6 @@ pub(super) mod peers;
 pub(super) mod progress;
 pub(super) mod queues;
 pub(super) mod reporters;
-pub(super) mod resolvers;
 pub(super) mod standing;
 mod waiters;
 pub(super) mod work;

@@ -3,11 +3,13 @@
 use regatta_proto::access::Principal;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::id::{Name, Pid};
-use regatta_proto::registry::{ConflictPolicy, FencingToken, Owner};
+use regatta_proto::registry::{FencingToken, Owner};
 use regatta_proto::spawn::{ChildStart, SpawnRequest};
 use regatta_proto::wire::query::Query;
 
 use super::attach::Asker;
+
+use crate::actor::registry::GlobalUse;
 
 /// Work that must run without the engine's lock.
 #[derive(Debug)]
@@ -17,13 +19,9 @@ pub(crate) enum Work {
     /// Answer a peer's query.
     AnswerQuery { asker: Asker, query: Query },
     /// A local process lost a global name.
-    NameLost { name: Name, serial: u64, winner: Owner, policy: ConflictPolicy },
-    /// A local process keeps a global name that another process has claimed too.
-    NameKept { name: Name, serial: u64, loser: Owner, policy: ConflictPolicy },
+    NameLost { loss: Loss, winner: Owner },
     /// A majority no longer confirms a global name of a local process.
-    NameUnconfirmed { name: Name, serial: u64, token: FencingToken, policy: ConflictPolicy },
-    /// The program decides which of two claims to a name stays.
-    NameConflict { name: Name, serial: u64, other: Owner, claimed_at: u64 },
+    NameUnconfirmed { loss: Loss, token: FencingToken },
 }
 
 /// The peer that has requested a spawn.
@@ -48,4 +46,13 @@ impl SpawnOrder {
     pub(crate) fn predecessors(&self) -> impl Iterator<Item = Pid> {
         self.start.iter().flat_map(|start| &start.predecessors).copied()
     }
+}
+
+/// A global name that the engine has taken from a local process.
+#[derive(Debug)]
+pub(crate) struct Loss {
+    pub(crate) name: Name,
+    pub(crate) pid: Pid,
+    /// What the name meant to the process at that moment.
+    pub(crate) usage: Option<GlobalUse>,
 }

@@ -8,9 +8,9 @@ use super::world::{Clerk, Desk, MS, clerk, echo};
 use crate::actor::cell::TAKES_NO_REQUESTS;
 use crate::actor::mailbox::{Envelope, Other};
 use crate::actor::typed_message::PendingMessage;
-use crate::actor::{MailboxLimits, OverflowPolicy, Received, Runtime, SendError};
+use crate::actor::{Context, MailboxLimits, OverflowPolicy, Received, Runtime, SendError};
 use crate::server::local_call::LocalCast;
-use crate::server::{ServerOptions, ServerRef, StartError};
+use crate::server::{Next, ReplyTo, Server, ServerOptions, ServerRef, StartError};
 
 fn desk(fails: Option<ExitReason>, panics: bool) -> Desk {
     Desk { notes: mpsc::unbounded_channel().0, traps: false, fails, panics }
@@ -127,6 +127,40 @@ async fn a_server_that_does_not_trap_exits_terminates_only_for_a_shutdown() {
         rt.exit(process.pid(), reason.clone());
         assert_eq!(process.join().await, reason);
         assert_eq!(notes.recv().await.as_deref(), note);
+    }
+}
+
+#[tokio::test]
+async fn a_server_stops_although_its_handler_has_taken_the_signal() {
+    struct Waiter;
+
+    impl Server for Waiter {
+        type Args = ();
+        type Call = ();
+        type Reply = ();
+        type Cast = ();
+
+        async fn init((): (), ctx: &mut Context) -> Result<Self, ExitReason> {
+            ctx.trap_exit(true);
+            Ok(Self)
+        }
+
+        async fn call(&mut self, (): (), caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+            caller.reply(());
+            assert!(ctx.recv().await.exit().is_some());
+            Next::Continue
+        }
+    }
+
+    for is_in_handler in [true, false] {
+        let rt = Runtime::new();
+        let server = rt.start::<Waiter>(()).await.expect("it starts");
+        let process = rt.process(server.pid().expect("by pid")).expect("it lives");
+        if is_in_handler {
+            rt.call(&server, ()).await.expect("it replies");
+        }
+        rt.exit(process.pid(), ExitReason::Shutdown);
+        assert_eq!((process.join().await, rt.stats().dropped_unread), (ExitReason::Shutdown, 0));
     }
 }
 

@@ -154,8 +154,8 @@ fn a_voter_that_was_too_young_to_elect_the_holder_does_not_believe_a_rival() {
         (0..node).for_each(|earlier| connect(&mut mesh, node, earlier));
     }
     mesh.run_for(STEP);
-    let (name, quorum, policy) = ("leader".parse().expect("a name"), Default::default(), Default::default());
-    let request = ConfirmRequest { call: 1, name, serial: 1, quorum, policy, deadline: SOON };
+    let (name, quorum) = ("leader".parse().expect("a name"), Default::default());
+    let request = ConfirmRequest { call: 1, name, serial: 1, quorum, deadline: SOON };
     mesh.act(0, |now, engine, host| engine.confirm(now, request, host));
     mesh.run_for(STEP);
     mesh.act(2, |_, engine, _| {

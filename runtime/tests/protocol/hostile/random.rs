@@ -4,7 +4,7 @@ use regatta::{Limits, Name};
 use regatta_proto::engine::ConfirmRequest;
 use regatta_proto::host::{Event, NodeChange};
 use regatta_proto::hostile::Hostile;
-use regatta_proto::registry::{ConflictPolicy, Quorum};
+use regatta_proto::registry::Quorum;
 
 use super::allocator;
 use super::cluster::STEP;
@@ -15,14 +15,7 @@ fn run(seed: u64) {
     (1..5).for_each(|node| connect(&mut mesh, node, 0));
     let name = Name::new("leader").expect("a name");
     let mut hostile = Hostile::new(seed, vec![name.clone()]);
-    let request = ConfirmRequest {
-        call: 1,
-        name,
-        serial: 1,
-        quorum: Quorum::Majority,
-        policy: ConflictPolicy::default(),
-        deadline: SOON,
-    };
+    let request = ConfirmRequest { call: 1, name, serial: 1, quorum: Quorum::Majority, deadline: SOON };
     mesh.act(0, |now, engine, host| engine.confirm(now, request, host));
     mesh.run_for(SOON);
     mesh.nodes.iter_mut().for_each(|node| node.host.events.clear());

@@ -11,7 +11,7 @@ use regatta_proto::access::Request;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::{ConfirmRequest, Credentials};
 use regatta_proto::host::Event;
-use regatta_proto::registry::{ConflictPolicy, Quorum};
+use regatta_proto::registry::Quorum;
 use regatta_proto::signal::{Signal, TargetRef};
 use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::testing::Mesh;
@@ -24,7 +24,7 @@ use super::cluster::STEP;
 use super::dialer::Dialer;
 use super::frames::*;
 use super::handshakes::hello;
-use crate::protocol::world::{SOON, claim, credentials, owner, reference};
+use crate::protocol::world::{SOON, credentials, owner, reference};
 
 /// The name of the node's process 1, and of all else that requests refer to.
 pub(super) const TARGET: &str = "target";
@@ -127,11 +127,6 @@ impl Attempt {
                 })]);
                 self.has_event(|event| matches!(event, Event::NameOwner { .. } | Event::GroupMember { .. }))
             }
-            Request::Yielded => {
-                claim(&mut self.mesh, 0, TARGET, 1).expect("it is free");
-                self.control([ControlBody::Yielded(control::Yielded { claim: Some(rival) })]);
-                self.has_event(|event| matches!(event, Event::NameKept { .. }))
-            }
             Request::Ballots => {
                 let ballots =
                     vec![control::Ballot { name: TARGET.to_owned(), token: 1, ..Default::default() }];
@@ -190,9 +185,8 @@ impl Attempt {
 
     /// Gives the node the second vote that it needs for a name.
     fn votes(&mut self) -> bool {
-        let (name, policy) = (TARGET.parse().expect("a name"), ConflictPolicy::default());
-        let request =
-            ConfirmRequest { call: 7, name, serial: 1, quorum: Quorum::Of(2), policy, deadline: SOON };
+        let name = TARGET.parse().expect("a name");
+        let request = ConfirmRequest { call: 7, name, serial: 1, quorum: Quorum::Of(2), deadline: SOON };
         let token = (self.mesh.elapsed().as_millis() as u64) << 16;
         self.mesh.act(0, |now, engine, host| engine.confirm(now, request, host));
         let verdict = control::Verdict::Granted as i32;

@@ -1,110 +1,123 @@
-//! Two nodes register the same names with every pair of policies, and then meet.
+//! Once two nodes are connected, a global name has one living owner between them.
 
-use regatta::cluster::{Keep, OnConflict};
-use regatta::{Name, Received};
+use std::time::Duration;
 
-use super::processes::{Log, Recorder};
-use super::world::{connect, pick, seeded, settle};
+use futures_util::future::join_all;
+use regatta::prelude::*;
+use regatta::server::StartError;
+use regatta::supervisor::ChildState;
+use tokio::time::{Instant, sleep};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Policy {
-    NotifyLoser,
-    NotifyBoth,
-    KillLoser,
-    /// `None` panics.
-    Resolve(Option<Keep>),
-}
-
-const POLICIES: [Policy; 6] = [
-    Policy::NotifyLoser,
-    Policy::NotifyBoth,
-    Policy::KillLoser,
-    Policy::Resolve(Some(Keep::Mine)),
-    Policy::Resolve(Some(Keep::Other)),
-    Policy::Resolve(None),
-];
-
-struct Rival {
-    node: usize,
-    policy: Policy,
-    process: Recorder,
-}
+use super::processes::{Ask, Clerk, Log, Recorder, idle};
+use super::world::{calm, connect, ms, pick, seeded, settle};
 
 #[test]
-fn with_each_pair_of_policies_the_rivals_for_a_name_are_told_who_has_won() {
+fn a_process_that_loses_its_name_gets_an_exit_signal_and_a_server_stops_in_order() {
     seeded(async |rng, world| {
         let nodes = [world.node("here"), world.node("there")];
-        let resolved = Log::default();
-        let mut contests = Vec::new();
+        let [early, late] = pick(rng, &[[0, 1], [1, 0]]).map(|index: usize| &nodes[index]);
+        let names = ["plain", "trapping", "server"];
+        let winner = Recorder::start(early.runtime());
+        assert!(names.iter().all(|name| early.register_global(*name, winner.pid)));
+        settle().await;
 
-        for policies in POLICIES.into_iter().flat_map(|earlier| POLICIES.map(|later| [earlier, later])) {
-            let name = Name::new(format!("{policies:?}")).expect("a name");
-            let mut rivals = Vec::new();
-            for (node, policy) in pick(rng, &[[0, 1], [1, 0]]).into_iter().zip(policies) {
-                let process = Recorder::start(nodes[node].runtime());
-                nodes[node]
-                    .try_register_global_with(
-                        name.as_str(),
-                        process.pid,
-                        policy.on_conflict(resolved.clone()),
-                    )
-                    .expect("the name is free");
-                rivals.push(Rival { node, policy, process });
-                settle().await;
-            }
-            contests.push((name, rivals));
+        let log = Log::default();
+        let plain = late.runtime().process(idle(late.runtime())).expect("it runs");
+        let trapping = Recorder::start(late.runtime());
+        let server = late.runtime().spawn_server::<Clerk>(ServerOptions::default(), log.clone());
+        for (name, pid) in names.into_iter().zip([plain.pid(), trapping.pid, server.pid()]) {
+            assert!(late.register_global(name, pid));
         }
         connect(&nodes[0], &nodes[1]).await;
 
-        let resolved = resolved.take();
-        for (name, mut rivals) in contests {
-            let is_resolved = rivals.iter().all(|rival| matches!(rival.policy, Policy::Resolve(_)));
-            assert_eq!(
-                resolved.iter().filter(|it| **it == name).count(),
-                usize::from(is_resolved),
-                "the calls of resolvers for {name}"
-            );
-            if is_resolved && rivals[0].policy == Policy::Resolve(Some(Keep::Other)) {
-                rivals.reverse();
-            }
-
-            let [winner, loser] = [&rivals[0], &rivals[1]];
-            let notice = |other: &Rival, kept| Received::NameConflict {
-                name: name.clone(),
-                other: other.process.pid,
-                kept,
-            };
-            let survives = loser.policy != Policy::KillLoser;
-            assert_eq!(
-                nodes.each_ref().map(|it| it.whereis_global_pid(name.as_str())),
-                [Some(winner.process.pid); 2],
-                "the owner of {name}"
-            );
-            assert_eq!(nodes[loser.node].runtime().is_alive(loser.process.pid), survives);
-            assert_eq!(
-                loser.process.take(),
-                Vec::from_iter(survives.then(|| notice(winner, false))),
-                "what the loser is told"
-            );
-            assert_eq!(
-                winner.process.take(),
-                Vec::from_iter((winner.policy == Policy::NotifyBoth).then(|| notice(loser, true))),
-                "what the winner is told"
-            );
-        }
+        let lost = ExitReason::name_lost();
+        assert_eq!([plain.join().await, server.join().await], [lost.clone(), lost.clone()]);
+        assert_eq!(
+            (trapping.take_reasons(), log.take(), winner.take()),
+            (vec![lost], vec![Clerk::TERMINATED], vec![])
+        );
+        assert_eq!(late.runtime().whereis("trapping"), None);
+        assert!(
+            nodes
+                .iter()
+                .all(|node| names.iter().all(|name| node.whereis_global_pid(name) == Some(winner.pid)))
+        );
     });
 }
 
-impl Policy {
-    fn on_conflict(self, resolved: Log<Name>) -> OnConflict {
-        match self {
-            Self::NotifyLoser => OnConflict::NotifyLoser,
-            Self::NotifyBoth => OnConflict::NotifyBoth,
-            Self::KillLoser => OnConflict::KillLoser,
-            Self::Resolve(keep) => OnConflict::resolve(move |conflict| {
-                resolved.push(conflict.name.clone());
-                keep.unwrap_or_else(|| panic!("as asked"))
-            }),
-        }
+#[test]
+fn callers_that_find_or_start_a_room_never_reach_a_loser() {
+    for callers in [1, 20] {
+        seeded(async |rng, world| {
+            let (here, there) = world.pair().await;
+            let third = world.node("third");
+            connect(&third, &here).await;
+            let log = Log::default();
+
+            let enter = async |node: &ClusterNode, name: String, delay: Duration| {
+                sleep(delay).await;
+                if node.whereis_global(&name).is_none() {
+                    let started =
+                        node.runtime().start_global::<Clerk>(&name, ServerOptions::default(), log.clone());
+                    assert!(matches!(started.await, Ok(_) | Err(StartError::Taken { .. })));
+                }
+                let room = ServerRef::<Clerk>::global(&name).expect("a name");
+                node.runtime().cast(&room, 1).await.expect("the room is known");
+                node.runtime().call(&room, Ask::Letters(0)).await.expect("the room answers");
+            };
+            let users =
+                (0..callers).flat_map(|room| [&here, &there, &third, &here, &there].map(|node| (room, node)));
+            join_all(users.map(|(room, node)| enter(node, format!("room/{room}"), ms(rng.u64(0..4))))).await;
+            assert_eq!(log.take(), vec![1; 5 * callers]);
+        });
     }
+}
+
+fn room(name: &str) -> ChildSpec {
+    ChildSpec::global_server::<Clerk>(name, ServerOptions::default(), Log::default)
+}
+
+#[test]
+fn a_room_that_a_split_has_duplicated_stays_closed() {
+    seeded(async |_, world| {
+        let nodes = [world.node("here"), world.node("there")];
+        for node in &nodes {
+            let rooms = node.runtime().start::<Supervisor>(SupervisorSpec::new(Strategy::Dynamic)).await;
+            let child = room("room").restart(Restart::Transient);
+            rooms.expect("it starts").start_child(node.runtime(), child).await.expect("the name is free");
+            settle().await;
+        }
+        connect(&nodes[0], &nodes[1]).await;
+
+        let room = ServerRef::<Clerk>::global("room").expect("a name");
+        nodes[0].runtime().stop(&room, ExitReason::Normal).await.expect("the earlier room has won");
+        sleep(ms(2_000)).await;
+        assert!(nodes.iter().all(|node| node.whereis_global("room").is_none()));
+    });
+}
+
+#[test]
+fn a_stand_by_takes_many_names_over_at_once() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let witness = world.node("witness");
+        connect(&witness, &here).await;
+        let rooms = (0..100).map(|number| room(&format!("room/{number}")));
+        let spec = rooms.fold(SupervisorSpec::new(Strategy::OneForOne), SupervisorSpec::child);
+        let first = here.runtime().start::<Supervisor>(spec.clone()).await.expect("it starts");
+        let second = there.runtime().start::<Supervisor>(spec).await.expect("it starts");
+
+        here.runtime().stop(&first, ExitReason::Shutdown).await.expect("it runs");
+        let taken =
+            |node: &ClusterNode| node.global_names().iter().filter(|(_, owner)| owner == "there").count();
+        witness.settled(|node| taken(node) > 0).await;
+        let begun = Instant::now();
+        witness.settled(|node| taken(node) == 100).await;
+        // One after the other, each would take two round trips of 2 ms or more.
+        assert!(begun.elapsed() < ms(300), "{:?}", begun.elapsed());
+
+        calm().await;
+        let children = second.which_children(there.runtime()).await.expect("it runs");
+        assert!(children.iter().all(|child| matches!(child.state, ChildState::Running(_))));
+    });
 }

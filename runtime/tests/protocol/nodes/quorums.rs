@@ -4,7 +4,7 @@ use fastrand::Rng;
 use regatta::attach::{GetHealth, ListTree};
 use regatta::cluster::{ConfirmName, ConfirmNameError, NotReady, Quorum, StaticSeeds, UniqueChildError};
 use regatta::supervisor::{ChildSpec, Restart};
-use regatta::{ClusterNode, ExitReason, Limits, Received, ServerRef};
+use regatta::{ClusterNode, ExitReason, Limits, ServerRef};
 use tokio::time::{Instant, sleep};
 
 use super::processes::{Ask, Clerk, Log, Recorder, idle};
@@ -54,14 +54,7 @@ fn a_new_node_votes_after_a_lease_and_its_confirmed_name_beats_an_earlier_one() 
                 (Some(holder), Some(token)),
                 "the winner and its token"
             );
-            assert_eq!(
-                earlier.take(),
-                [Received::NameConflict {
-                    name: "name".parse().expect("it is valid"),
-                    other: holder,
-                    kept: false
-                }]
-            );
+            assert_eq!(earlier.take_reasons(), [ExitReason::name_lost()]);
         });
     }
 }
@@ -76,8 +69,7 @@ fn a_name_is_confirmed_only_with_its_quorum_and_within_the_limit() {
 
         let pid = idle(node.runtime());
         let confirm = |name, voters| {
-            let options =
-                ConfirmName { quorum: Quorum::Of(voters), deadline: Some(ms(300)), ..ConfirmName::default() };
+            let options = ConfirmName { quorum: Quorum::Of(voters), deadline: Some(ms(300)) };
             node.register_global_confirmed(name, pid, options)
         };
 
@@ -114,7 +106,7 @@ fn a_hidden_or_sparse_node_does_not_count_its_own_vote() {
             sleep(2 * lease).await;
 
             let confirm = |name, quorum| {
-                let options = ConfirmName { quorum, deadline: Some(ms(300)), ..ConfirmName::default() };
+                let options = ConfirmName { quorum, deadline: Some(ms(300)) };
                 node.register_global_confirmed(name, idle(node.runtime()), options)
             };
             confirm("a", Quorum::Of(1)).await.expect("the voter confirms it");

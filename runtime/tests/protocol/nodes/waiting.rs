@@ -173,7 +173,7 @@ fn a_global_server_ends_before_its_node_has_left_and_a_stand_by_takes_over() {
 }
 
 #[test]
-fn a_global_server_stops_when_its_name_is_unregistered_and_is_killed_at_the_deadline_of_a_leave() {
+fn a_global_server_runs_on_when_its_name_is_unregistered_and_is_killed_at_the_deadline_of_a_leave() {
     seeded(async |_, world| {
         let node = world.node("here");
         let desk = Desk { lingers: ms(9_000), ..Desk::default() };
@@ -183,7 +183,8 @@ fn a_global_server_stops_when_its_name_is_unregistered_and_is_killed_at_the_dead
         calm().await;
 
         assert!(node.unregister_global("first"));
-        assert_eq!(first.join().await, ExitReason::custom("global name lost"));
+        sleep(ms(20_000)).await;
+        assert!(node.runtime().is_alive(first.pid()));
         assert_eq!(node.leave(ms(1_000)).await.unique_killed, 1);
         assert_eq!(second.join().await, ExitReason::Killed);
     });

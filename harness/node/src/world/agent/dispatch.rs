@@ -245,6 +245,9 @@ impl Agent {
             NodeCommand::ProbeLoad { load } => reply(self.probe_load(load).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
             NodeCommand::Label { process } => reply(self.context.shared.registry.label_in_runtime(process)),
+            NodeCommand::IgnoresMessages { process } => {
+                reply(runtime.process_info(process).is_some_and(|info| info.ignores_messages))
+            }
             NodeCommand::Check => {
                 self.setup.shared.instruments.reclaim_panic_hook();
                 reply(self.checks.run(&self.node, &self.setup).await)

@@ -63,11 +63,18 @@ impl Agent {
 
     /// Starts a process from a factory.
     pub(super) async fn spawn(&self, caller: Pid, spawn: Spawn, within: Duration) -> Result<Pid, NodeError> {
-        if spawn.on == self.setup.node {
+        let is_behaviour = self.context.behaviours.has(&spawn.factory);
+        if spawn.on == self.setup.node && is_behaviour {
             return self.spawn_here(caller, &spawn);
         }
-        let args = SpawnArgs { label: spawn.label, args: spawn.args.unwrap_or_default() };
-        let args = serde_json::to_vec(&args).map_err(NodeError::new)?;
+        let args = match spawn.args {
+            args if is_behaviour => {
+                serde_json::to_vec(&SpawnArgs { label: spawn.label, args: args.unwrap_or_default() })
+            }
+            Some(args) => serde_json::to_vec(&args),
+            None => Ok(Vec::new()),
+        };
+        let args = args.map_err(NodeError::new)?;
         let options = SpawnRemote {
             link: spawn.link,
             monitor: spawn.monitor,

@@ -110,7 +110,7 @@ impl Committer {
 pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec<Event>, Ticket)>) {
     while let Some((events, ticket)) = committed.recv().await {
         for (group, event) in events {
-            ctx.runtime().try_send_group(group, event);
+            ctx.runtime().publish(&group, event).await;
         }
 
         // Timers wait for their events, so a wake-up may have been refused since the commit.

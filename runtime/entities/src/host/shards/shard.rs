@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 use regatta::server::{Codec, LocalOnly, ServerOptions};
-use regatta::{Context, ExitReason, Next, Pid, Received, ReplyTo, Server, ServerRef, sometimes};
+use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef, sometimes};
 use tokio::sync::oneshot;
 
 use super::opener::{Claims, Opener, PAUSE_MIN};
@@ -142,13 +142,6 @@ impl Server for Shard {
             Notice::Close => return self.close(ctx),
         }
         Next::Continue
-    }
-
-    async fn info(&mut self, received: Received, _: &mut Context) -> Next {
-        match received {
-            Received::NameLost { .. } => Next::Stop(ExitReason::Shutdown),
-            _ => Next::Continue,
-        }
     }
 }
 

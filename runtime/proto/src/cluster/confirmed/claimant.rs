@@ -16,7 +16,7 @@ use super::agenda::Agenda;
 use super::listed::RosterLease;
 use super::rules::{TOKEN_COUNTER_BITS, is_plausible, needed, round_max};
 use crate::id::{Incarnation, Name, NodeName, Pid};
-use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner, Quorum};
+use crate::registry::{ConfirmError, FencingToken, Owner, Quorum};
 use crate::wire::control::{Ballot, Released, Verdict, Vote};
 
 /// Duration of the first round without a majority. Later rounds take up to four times as long.
@@ -40,7 +40,7 @@ pub(crate) enum ClaimantAction {
     /// Tell all voters that a token is released.
     Release(Released),
     /// The name is held.
-    Confirmed { call: u64, name: Name, serial: u64, token: FencingToken, policy: ConflictPolicy },
+    Confirmed { call: u64, name: Name, serial: u64, token: FencingToken },
     /// The attempt failed.
     Refused { call: u64, error: ConfirmError },
     /// The name is no longer held.
@@ -64,7 +64,6 @@ pub(crate) struct Attempt {
     pub(crate) call: u64,
     pub(crate) serial: u64,
     pub(crate) quorum: Quorum,
-    pub(crate) policy: ConflictPolicy,
     pub(crate) deadline: Instant,
     /// Whether the name outlasts the lease in a roster.
     pub(crate) is_fenced: bool,
@@ -74,7 +73,6 @@ pub(crate) struct Attempt {
 pub(super) struct Claim {
     pub(super) serial: u64,
     quorum: Quorum,
-    pub(super) policy: ConflictPolicy,
     pub(super) token: u64,
     pub(super) state: State,
     /// Whether it outlasts the lease in a roster.
@@ -196,7 +194,7 @@ impl Claimant {
 
     /// Starts an attempt for a name that this node neither requests nor holds.
     pub(crate) fn begin(&mut self, now: Instant, name: Name, attempt: Attempt) {
-        let Attempt { call, serial, quorum, policy, deadline, is_fenced } = attempt;
+        let Attempt { call, serial, quorum, deadline, is_fenced } = attempt;
         let state =
             State::Trying { call, deadline, contender: None, is_stale: false, collisions: 0, granted: 0 };
         let rounds = VecDeque::new();
@@ -206,17 +204,7 @@ impl Claimant {
         self.attempts += 1;
         self.claims.insert(
             name,
-            Claim {
-                serial,
-                quorum,
-                policy,
-                token: 0,
-                state,
-                is_fenced,
-                voters_at_start: None,
-                rounds,
-                due: now,
-            },
+            Claim { serial, quorum, token: 0, state, is_fenced, voters_at_start: None, rounds, due: now },
         );
         self.note_change();
     }
@@ -448,9 +436,8 @@ impl Claimant {
                 claim.due = round.asked_at + self.lease / RENEWALS;
                 self.attempts -= 1;
                 self.agenda.look_by(&name, claim.due);
-                let (serial, policy, token) =
-                    (claim.serial, claim.policy, FencingToken::from_raw(claim.token));
-                Some(ClaimantAction::Confirmed { call, name, serial, token, policy })
+                let (serial, token) = (claim.serial, FencingToken::from_raw(claim.token));
+                Some(ClaimantAction::Confirmed { call, name, serial, token })
             }
         }
     }

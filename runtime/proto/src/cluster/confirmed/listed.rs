@@ -108,13 +108,7 @@ impl Claimant {
                 claim.due = now + NEVER;
                 self.attempts -= 1;
                 self.agenda.look_by(&name, until);
-                Some(ClaimantAction::Confirmed {
-                    call,
-                    name,
-                    serial: claim.serial,
-                    token,
-                    policy: claim.policy,
-                })
+                Some(ClaimantAction::Confirmed { call, name, serial: claim.serial, token })
             }
             RosterAnswer::Taken(owner) => {
                 *contender = Some(owner);

@@ -7,7 +7,7 @@ use super::claimant::{Attempt, Claimant, ClaimantAction, Electorate};
 use super::rules::{round_max, voters_lease};
 use super::voter::Voter;
 use crate::id::{Incarnation, Name, NodeId, NodeName};
-use crate::registry::{ConfirmError, ConflictPolicy, Quorum};
+use crate::registry::{ConfirmError, Quorum};
 use crate::wire::control::{Ballot, Released, Verdict, Vote};
 
 const LEASE: Duration = Duration::from_secs(3);
@@ -134,14 +134,8 @@ fn a_claimant_ignores_late_votes() {
     let alone = Electorate { voters: 1, unverified: 0, reach: 1 };
     let mut voter = voter(now, 10);
     let mut claimant = Claimant::new(LEASE, 1);
-    let attempt = Attempt {
-        is_fenced: false,
-        call: 1,
-        serial: 1,
-        quorum: Quorum::Majority,
-        policy: ConflictPolicy::NotifyLoser,
-        deadline: now + 3 * LEASE,
-    };
+    let attempt =
+        Attempt { is_fenced: false, call: 1, serial: 1, quorum: Quorum::Majority, deadline: now + 3 * LEASE };
     claimant.begin(now, Name::new(NAME).expect("a name"), attempt);
 
     let mut round = |asked: Instant, answered: Instant| {
@@ -281,9 +275,8 @@ impl World {
             return;
         }
         node.calls += 1;
-        let (call, quorum, policy) = (node.calls, Quorum::Majority, ConflictPolicy::NotifyLoser);
-        let attempt =
-            Attempt { call, serial: call, quorum, policy, deadline: self.now + deadline, is_fenced: false };
+        let (call, quorum) = (node.calls, Quorum::Majority);
+        let attempt = Attempt { call, serial: call, quorum, deadline: self.now + deadline, is_fenced: false };
         node.claimant.begin(self.now, Name::new(NAME).expect("a name"), attempt);
         self.tick(at);
     }

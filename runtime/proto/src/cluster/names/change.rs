@@ -1,7 +1,7 @@
 //! Changes that the engine passes on to the host.
 
 use crate::id::{Name, Pid};
-use crate::registry::{ConflictPolicy, Owner};
+use crate::registry::Owner;
 
 /// A change to the owner of a name, or to the members of a group.
 #[derive(Debug, PartialEq, Eq)]
@@ -9,11 +9,7 @@ pub(crate) enum Change {
     /// The name has another owner, or none.
     Owner { name: Name, owner: Option<Owner> },
     /// A local process lost the name, and its claim was withdrawn.
-    Lost { name: Name, serial: u64, claimed_at: u64, winner: Owner, policy: ConflictPolicy },
-    /// A local process keeps the name against another claim.
-    Kept { name: Name, serial: u64, loser: Owner, policy: ConflictPolicy },
-    /// A local process holds the name, another claims it, and the program has to decide.
-    Conflict { name: Name, serial: u64, other: Owner, claimed_at: u64 },
+    Lost { name: Name, serial: u64, winner: Owner },
     /// A process of another node is now a member of a group `count` times.
     Member { group: Name, pid: Pid, count: u32 },
 }

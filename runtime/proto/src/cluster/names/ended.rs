@@ -85,13 +85,13 @@ const REMEMBERED: usize = 3_500;
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{POLICY, name, node};
+    use super::super::tests::{name, node};
     use super::*;
 
     /// The table of the node `b`, whose process 7 has claimed `x` long ago.
     fn owner() -> Names {
         let mut owner = Names::new(node("b"), 10);
-        owner.claim(name("x"), 7, POLICY, 1).unwrap();
+        owner.claim(name("x"), 7, 1).unwrap();
         owner
     }
 
@@ -117,7 +117,7 @@ mod tests {
         assert_eq!((copy.version, copy.digest), owner.announced());
 
         owner.process_ended(7);
-        owner.claim(name("x"), 8, POLICY, 2).unwrap();
+        owner.claim(name("x"), 8, 2).unwrap();
         announce(&mut owner, &mut watcher);
         assert_eq!(watcher.owner("x").map(|it| it.pid.serial()), Some(8));
     }
@@ -126,7 +126,7 @@ mod tests {
     fn a_claim_that_arrives_after_the_end_of_its_process_loses_to_a_later_one() {
         let mut watcher = Names::new(node("a"), 10);
         watcher.remote_process_ended(&node("b"), 7);
-        watcher.claim(name("x"), 1, POLICY, 1_000).unwrap();
+        watcher.claim(name("x"), 1, 1_000).unwrap();
 
         announce(&mut owner(), &mut watcher);
         assert_eq!(watcher.owner("x").map(|it| it.node), Some(node("a").name));

@@ -10,9 +10,10 @@
 //! # Conflicts
 //! If two nodes claim one name, the earliest claim wins: by hybrid logical clock (Kulkarni et al., "Logical
 //! Physical Clocks", 2014), then by incarnation, then by node name. Every node computes the same winner, and
-//! only the loser's own node withdraws its claim. If both claims ask for a resolver, the loser's node waits
-//! until the winner's node has asked the program: that node then keeps its claim, and announces against which
-//! other one, or withdraws it. At any moment there is one winner, and afterwards one claim.
+//! only the loser's own node withdraws its claim. At any moment there is one winner, and afterwards one claim.
+//!
+//! The claim of a starting server first only competes: it ranks like any other, but the name resolves nowhere until the start has
+//! heard from all connected nodes, and has won. So no request reaches a server that is about to lose its start.
 //!
 //! A claim confirmed by a majority ([`confirmed`](super::confirmed)) wins over one that is not. Of two
 //! confirmed claims, a node believes the one that it has seen granted: its own while the lease lasts, then the

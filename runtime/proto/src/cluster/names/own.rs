@@ -11,26 +11,26 @@ use std::ops::Bound;
 
 use crate::cluster::digest::{fnv1a, mix};
 use crate::constants::drawn;
-use crate::id::{Incarnation, Name};
-use crate::registry::ConflictPolicy;
+use crate::id::Name;
 use crate::wire::control;
 
 /// Changes that are remembered.
 const LOG_MAX: usize = 4_096;
-/// Reported conflicts remembered per name.
-const REPORTED_MAX: usize = 64;
 /// Claims and memberships per control message. With the longest names it stays below the limit of a control
 /// frame.
 const CLAIMS_PER_MESSAGE: usize = 200;
+
+/// Marks the claim of a start that has not won yet. A node of 0.1 gives this value no meaning, so the mark needs no new field.
+pub(super) const COMPETING: u64 = u64::MAX;
 
 /// A claim to a name, as its owner announces it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Claim {
     pub(super) serial: u64,
     pub(super) claimed_at: u64,
-    /// The owner's program resolves conflicts.
+    /// Only a part of the digest: a node of 0.1 may set it.
     pub(super) resolves: bool,
-    /// When the latest claim was made that the program decided against.
+    /// [`COMPETING`] while a start competes for the name. Otherwise only a part of the digest.
     pub(super) kept_against: u64,
     /// Fencing token of a confirmed claim; 0 if the claim is not confirmed.
     pub(super) token: u64,
@@ -61,6 +61,10 @@ impl From<&control::Claim> for Claim {
 }
 
 impl Claim {
+    pub(super) const fn is_competing(self) -> bool {
+        self.kept_against == COMPETING
+    }
+
     pub(super) fn to_wire(self, name: &Name) -> control::Claim {
         let Self { serial, claimed_at, resolves, kept_against, token, .. } = self;
         control::Claim { name: name.to_string(), serial, claimed_at, resolves, kept_against, token }
@@ -75,21 +79,12 @@ impl Claim {
     }
 }
 
-/// A local claim, with the state that is not announced.
-#[derive(Debug)]
-struct OwnClaim {
-    claim: Claim,
-    policy: ConflictPolicy,
-    /// Reported conflicts: the incarnation that made the other claim, and when.
-    reported: Vec<(Incarnation, u64)>,
-}
-
 /// The claims and memberships of this node.
 #[derive(Debug, Default)]
 pub(super) struct OwnClaims {
     version: u64,
     digest: u64,
-    claims: BTreeMap<Name, OwnClaim>,
+    claims: BTreeMap<Name, Claim>,
     /// The names of each local process that has any.
     by_serial: BTreeMap<u64, BTreeSet<Name>>,
     /// How often each process has joined each group.
@@ -110,46 +105,7 @@ impl OwnClaims {
 
     /// The local process that holds the name.
     pub(super) fn holder(&self, name: &str) -> Option<u64> {
-        self.claims.get(name).map(|own| own.claim.serial)
-    }
-
-    /// The conflict policy of the local claim.
-    pub(super) fn policy(&self, name: &str) -> ConflictPolicy {
-        self.claims.get(name).map_or_else(Default::default, |own| own.policy)
-    }
-
-    /// Records a conflict with another claim. Returns whether it is new.
-    pub(super) fn note_conflict(&mut self, name: &Name, other: Incarnation, claimed_at: u64) -> bool {
-        let Some(own) = self.claims.get_mut(name) else { return false };
-        let is_new = !own.reported.contains(&(other, claimed_at));
-        if is_new {
-            // Only the latest claim of a node can come again.
-            own.reported.retain(|(incarnation, _)| *incarnation != other);
-            own.reported.push((other, claimed_at));
-            if own.reported.len() > REPORTED_MAX {
-                own.reported.remove(0);
-            }
-        }
-        is_new
-    }
-
-    /// Forgets the conflict with the claim made at `claimed_at`.
-    pub(super) fn forget_conflict(&mut self, name: &Name, claimed_at: u64) {
-        if let Some(own) = self.claims.get_mut(name) {
-            own.reported.retain(|(_, at)| *at != claimed_at);
-        }
-    }
-
-    /// Keeps the name against the claim made at `claimed_at`.
-    pub(super) fn keep(&mut self, name: &Name, claimed_at: u64) -> Option<Claim> {
-        let own = self.claims.get_mut(name).filter(|own| own.claim.kept_against < claimed_at)?;
-        let before = own.claim;
-        own.claim.kept_against = claimed_at;
-        let claim = own.claim;
-        self.digest =
-            self.digest.wrapping_sub(before.hash(name.as_str())).wrapping_add(claim.hash(name.as_str()));
-        self.changed(Key::Name(name.clone()));
-        Some(claim)
+        self.claims.get(name).map(|claim| claim.serial)
     }
 
     /// The names of a process.
@@ -158,12 +114,10 @@ impl OwnClaims {
     }
 
     /// Claims a name, and replaces an earlier local claim.
-    pub(super) fn claim(&mut self, name: Name, claim: Claim, policy: ConflictPolicy) {
-        if let Some(before) =
-            self.claims.insert(name.clone(), OwnClaim { claim, policy, reported: Vec::new() })
-        {
-            self.digest = self.digest.wrapping_sub(before.claim.hash(name.as_str()));
-            self.unassign(before.claim.serial, name.as_str());
+    pub(super) fn claim(&mut self, name: Name, claim: Claim) {
+        if let Some(before) = self.claims.insert(name.clone(), claim) {
+            self.digest = self.digest.wrapping_sub(before.hash(name.as_str()));
+            self.unassign(before.serial, name.as_str());
         }
         self.digest = self.digest.wrapping_add(claim.hash(name.as_str()));
         self.by_serial.entry(claim.serial).or_default().insert(name.clone());
@@ -214,7 +168,7 @@ impl OwnClaims {
     pub(super) fn withdraw(&mut self, name: &str, serial: u64) -> Option<Name> {
         let name = self.unassign(serial, name)?;
         let own = self.claims.remove(&name).expect("every name of a process has a claim");
-        self.digest = self.digest.wrapping_sub(own.claim.hash(name.as_str()));
+        self.digest = self.digest.wrapping_sub(own.hash(name.as_str()));
         self.changed(Key::Name(name.clone()));
         Some(name)
     }
@@ -276,7 +230,7 @@ impl OwnClaims {
     fn put(&self, message: &mut control::Names, key: &Key) {
         match key {
             Key::Name(name) => match self.claims.get(name) {
-                Some(own) => message.claimed.push(own.claim.to_wire(name)),
+                Some(own) => message.claimed.push(own.to_wire(name)),
                 None => message.withdrawn.push(name.to_string()),
             },
             Key::Member(group, serial) => {

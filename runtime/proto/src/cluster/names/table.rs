@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::change::Change;
 use super::claims::{ClaimEntry, Claimants, Memberships, OwnerState};
-use super::own::{Claim, Key, OwnClaims};
+use super::own::{COMPETING, Claim, Key, OwnClaims};
 use crate::id::{Name, NodeId, NodeName};
-use crate::registry::{ConflictPolicy, FencingToken, Owner};
+use crate::registry::{FencingToken, Owner};
 use crate::wire::control;
 
 /// Low bits of the clock, which count claims within one millisecond.
@@ -52,29 +52,50 @@ impl Names {
         self.own.holder(name)
     }
 
-    /// Claims a name for a local process, unless the name has an owner.
-    pub(crate) fn claim(
-        &mut self,
-        name: Name,
-        serial: u64,
-        policy: ConflictPolicy,
-        wall_ms: u64,
-    ) -> Result<(), Owner> {
-        if let Some(owner) = self.owner(name.as_str()) {
-            return Err(owner);
+    /// The process whose claim wins so far, even if it still competes.
+    pub(crate) fn leader(&self, name: &str) -> Option<Owner> {
+        let best = self.best(self.claims.get(name)?);
+        (!best.claim.has_ended).then(|| self.as_owner(&best))
+    }
+
+    /// Claims a name for a local process, unless the name is claimed.
+    pub(crate) fn claim(&mut self, name: Name, serial: u64, wall_ms: u64) -> Result<(), Owner> {
+        self.claim_with(name, serial, 0, wall_ms)
+    }
+
+    /// The same for a start. The name has no owner until the start has [won](Self::win).
+    pub(crate) fn compete(&mut self, name: Name, serial: u64, wall_ms: u64) -> Result<(), Owner> {
+        self.claim_with(name, serial, COMPETING, wall_ms)
+    }
+
+    /// Makes a local process that competes for a name its owner. The claim keeps its age.
+    pub(crate) fn win(&mut self, name: &Name, serial: u64) -> Vec<Change> {
+        let best = self.claims.get(name).map(|claimants| self.best(claimants));
+        let competes =
+            |it: &ClaimEntry| it.owner == OWN && it.claim.serial == serial && it.claim.is_competing();
+        let Some(mut entry) = best.filter(competes) else { return Vec::new() };
+
+        entry.claim.kept_against = 0;
+        self.own.claim(name.clone(), entry.claim);
+        self.insert(name.clone(), entry);
+        vec![Change::Owner { name: name.clone(), owner: self.owner(name.as_str()) }]
+    }
+
+    fn claim_with(&mut self, name: Name, serial: u64, kept_against: u64, wall_ms: u64) -> Result<(), Owner> {
+        if let Some(leader) = self.leader(name.as_str()) {
+            return Err(leader);
         }
         self.clock = (wall_ms << CLOCK_COUNTER_BITS).max(self.clock + 1);
-        let resolves = policy == ConflictPolicy::Resolve;
         let claim = Claim {
             serial,
             claimed_at: self.clock,
-            resolves,
-            kept_against: 0,
+            resolves: false,
+            kept_against,
             token: 0,
             is_granted: false,
             has_ended: false,
         };
-        self.own.claim(name.clone(), claim, policy);
+        self.own.claim(name.clone(), claim);
         self.insert(name, ClaimEntry { owner: OWN, sync_round: 0, claim });
         Ok(())
     }
@@ -84,7 +105,6 @@ impl Names {
         &mut self,
         name: Name,
         serial: u64,
-        policy: ConflictPolicy,
         token: FencingToken,
         wall_ms: u64,
     ) -> Vec<Change> {
@@ -99,7 +119,7 @@ impl Names {
             is_granted: true,
             has_ended: false,
         };
-        self.own.claim(name.clone(), claim, policy);
+        self.own.claim(name.clone(), claim);
         self.insert(name.clone(), ClaimEntry { owner: OWN, sync_round: 0, claim });
         let mut changes = Vec::new();
         self.note_change(&mut changes, name, before);
@@ -109,23 +129,6 @@ impl Names {
     /// Number of names and memberships that this node claims.
     pub(crate) fn own_count(&self) -> usize {
         self.own.len()
-    }
-
-    /// The conflict policy of the local claim to a name.
-    pub(crate) fn policy(&self, name: &str) -> ConflictPolicy {
-        self.own.policy(name)
-    }
-
-    /// Changes the conflict policy of an unconfirmed local claim. Returns whether it has changed.
-    pub(crate) fn set_policy(&mut self, name: &Name, policy: ConflictPolicy) -> bool {
-        let mut claims = self.claims.get(name).into_iter().flat_map(Claimants::all);
-        let own = claims.find(|entry| entry.owner == OWN && entry.claim.token == 0).copied();
-        let Some(mut entry) = own.filter(|_| self.policy(name.as_str()) != policy) else { return false };
-
-        entry.claim.resolves = policy == ConflictPolicy::Resolve;
-        self.own.claim(name.clone(), entry.claim, policy);
-        self.insert(name.clone(), entry);
-        true
     }
 
     /// Withdraws a name if the local process `serial` holds it.

@@ -2,12 +2,9 @@ use super::change::TooMany;
 use super::table::OWN;
 use super::*;
 use crate::id::{Incarnation, Name, NodeId, NodeName, Pid};
-use crate::registry::{ConflictPolicy, FencingToken, Owner};
+use crate::registry::{FencingToken, Owner};
 use crate::wire::control;
 use proptest::prelude::*;
-use std::collections::VecDeque;
-
-pub(super) const POLICY: ConflictPolicy = ConflictPolicy::NotifyLoser;
 
 pub(super) fn node(name: &str) -> NodeId {
     let incarnation = Incarnation::from_raw(name.bytes().map(u64::from).sum());
@@ -33,7 +30,7 @@ fn tell(names: &mut Names, from: &str, claim: &control::Claim) -> Vec<Change> {
 
 /// Claims a name, and returns the announcement.
 fn claimed(names: &mut Names, text: &str, serial: u64, wall_ms: u64) -> control::Claim {
-    names.claim(name(text), serial, POLICY, wall_ms).unwrap();
+    names.claim(name(text), serial, wall_ms).unwrap();
     let mut news = names.take_updates().expect("few changes");
     assert_eq!(news.len(), 1);
     news.remove(0).claimed.remove(0)
@@ -62,10 +59,10 @@ fn catch_up(from: &Names, to: &mut Names) -> Vec<Change> {
 #[test]
 fn a_process_that_ends_loses_its_names_and_no_others() {
     let mut names = Names::new(node("a"), 10);
-    names.claim(name("x"), 1, POLICY, 0).unwrap();
-    names.claim(name("y"), 1, POLICY, 0).unwrap();
-    names.claim(name("z"), 2, POLICY, 0).unwrap();
-    assert_eq!(names.claim(name("x"), 2, POLICY, 0).unwrap_err().pid.serial(), 1);
+    names.claim(name("x"), 1, 0).unwrap();
+    names.claim(name("y"), 1, 0).unwrap();
+    names.claim(name("z"), 2, 0).unwrap();
+    assert_eq!(names.claim(name("x"), 2, 0).unwrap_err().pid.serial(), 1);
     assert!(names.withdraw("x", 2).is_none(), "only its owner may withdraw it");
     assert_eq!(names.process_ended(1).len(), 2);
     assert_eq!(names.owner("x"), None);
@@ -75,7 +72,7 @@ fn a_process_that_ends_loses_its_names_and_no_others() {
 #[test]
 fn a_peer_can_neither_claim_nor_withdraw_for_another() {
     let mut names = Names::new(node("a"), 10);
-    names.claim(name("mine"), 1, POLICY, 5).unwrap();
+    names.claim(name("mine"), 1, 5).unwrap();
     tell(&mut names, "b", &claim("theirs", 9, 1));
     let withdrawn = vec!["mine".into(), "theirs".into()];
     let withdraw = control::Names { withdrawn, version: 1, ..control::Names::default() };
@@ -93,12 +90,9 @@ fn the_earliest_claim_wins_and_only_the_losers_node_withdraws() {
     let early = claimed(&mut b, "x", 7, 100);
     let winner = Owner { node: node("b").name, pid: Pid::new(node("b").incarnation, 7), token: None };
     let owner = Change::Owner { name: name("x"), owner: Some(winner.clone()) };
-    let lost = Change::Lost { name: name("x"), serial: 1, claimed_at: 200 << 16, winner, policy: POLICY };
+    let lost = Change::Lost { name: name("x"), serial: 1, winner };
     assert_eq!(tell(&mut a, "b", &early), [owner, lost]);
-    let loser = Owner { node: node("a").name, pid: Pid::new(node("a").incarnation, 1), token: None };
-    let kept = Change::Kept { name: name("x"), serial: 7, loser, policy: POLICY };
-    assert_eq!(tell(&mut b, "a", &late), [kept], "the winner sees no change of owner");
-    assert_eq!(tell(&mut b, "a", &late), [], "each claim is reported once");
+    assert_eq!(tell(&mut b, "a", &late), [], "the winner sees no change of owner");
     assert_eq!(a.owner("x"), b.owner("x"));
     assert_eq!(everything(&a)[0].claimed, [], "the loser has withdrawn its claim");
     assert_eq!(a.take_updates().unwrap()[0].withdrawn, ["x"]);
@@ -148,7 +142,7 @@ fn any_pages_and_changes_fit_into_control_frames() {
     use prost::Message;
     let mut names = Names::new(node("a"), 10);
     for n in 0..1_000u64 {
-        names.claim(name(&format!("{n:0>255}")), n, POLICY, 0).unwrap();
+        names.claim(name(&format!("{n:0>255}")), n, 0).unwrap();
     }
     let changes = names.take_updates().unwrap();
     for messages in [everything(&names), changes] {
@@ -164,14 +158,14 @@ fn any_pages_and_changes_fit_into_control_frames() {
 fn a_peer_is_sent_only_what_its_copy_lacks() {
     let (mut a, mut b) = (Names::new(node("a"), 100_000), Names::new(node("b"), 100_000));
     for n in 0..500 {
-        a.claim(name(&format!("n{n}")), n, POLICY, 0).unwrap();
+        a.claim(name(&format!("n{n}")), n, 0).unwrap();
     }
     a.take_updates();
     assert_eq!(a.updates_since(&b.copy_version(&node("a"))), None, "without a copy it needs everything");
     catch_up(&a, &mut b);
     assert_eq!(a.updates_since(&b.copy_version(&node("a"))), Some(vec![]), "a complete copy needs nothing");
     a.withdraw("n7", 7).unwrap();
-    a.claim(name("new"), 9, POLICY, 0).unwrap();
+    a.claim(name("new"), 9, 0).unwrap();
     a.take_updates();
     let changes = a.updates_since(&b.copy_version(&node("a"))).unwrap();
     assert_eq!(changes.len(), 1);
@@ -179,7 +173,7 @@ fn a_peer_is_sent_only_what_its_copy_lacks() {
     catch_up(&a, &mut b);
     assert_eq!((b.owner("n7"), b.owner("new").unwrap().pid.serial()), (None, 9));
     for n in 0..5_000 {
-        a.claim(name(&format!("m{n}")), n, POLICY, 0).unwrap();
+        a.claim(name(&format!("m{n}")), n, 0).unwrap();
     }
     assert_eq!(a.take_updates(), None, "more changes than are remembered");
     assert_eq!(a.updates_since(&b.copy_version(&node("a"))), None);
@@ -208,7 +202,7 @@ fn the_first_heartbeat_after_a_restart_ends_earlier_claims() {
 #[test]
 fn an_outdated_copy_is_requested_again_after_some_heartbeats() {
     let (mut a, mut b) = (Names::new(node("a"), 10), Names::new(node("b"), 10));
-    a.claim(name("x"), 1, POLICY, 0).unwrap();
+    a.claim(name("x"), 1, 0).unwrap();
     a.take_updates();
     let (version, digest) = a.announced();
     assert_eq!(heartbeats(&mut b, 6, version, digest), [false, false, true, false, false, true]);
@@ -232,7 +226,7 @@ fn an_outdated_copy_is_requested_again_after_some_heartbeats() {
 fn changes_between_pages_are_not_lost() {
     let (mut a, mut b) = (Names::new(node("a"), 10_000), Names::new(node("b"), 10_000));
     for n in 100..1_000 {
-        a.claim(name(&format!("n{n}")), n, POLICY, 0).unwrap();
+        a.claim(name(&format!("n{n}")), n, 0).unwrap();
     }
     a.take_updates();
     let mut after = None;
@@ -242,7 +236,7 @@ fn changes_between_pages_are_not_lost() {
         // One name goes and one comes, before and after the current page.
         for (gone, new) in [(100 + turn, format!("a{turn}")), (999 - turn, format!("z{turn}"))] {
             a.withdraw(&format!("n{gone}"), gone).unwrap();
-            a.claim(name(&new), gone, POLICY, 0).unwrap();
+            a.claim(name(&new), gone, 0).unwrap();
         }
         for message in a.take_updates().unwrap() {
             b.handle_update(&node("a"), message, 0).unwrap();
@@ -262,7 +256,7 @@ fn changes_between_pages_are_not_lost() {
 fn many() -> (Names, Vec<control::Names>) {
     let mut a = Names::new(node("a"), 10_000);
     for n in 100..1_000 {
-        a.claim(name(&format!("n{n}")), n, POLICY, 0).unwrap();
+        a.claim(name(&format!("n{n}")), n, 0).unwrap();
     }
     a.take_updates();
     let pages = everything(&a);
@@ -305,7 +299,7 @@ fn a_wrong_copy_is_detected_while_changes_continue() {
     b.handle_update(&node("a"), ghost, 0).unwrap();
     let mut asked = 0;
     for n in 0..6 {
-        a.claim(name(&format!("new{n}")), n, POLICY, 0).unwrap();
+        a.claim(name(&format!("new{n}")), n, 0).unwrap();
         tell_news(&mut a, &mut b);
         let (version, digest) = a.announced();
         asked += heartbeats(&mut b, 1, version, digest).into_iter().filter(|asks| *asks).count();
@@ -316,8 +310,8 @@ fn a_wrong_copy_is_detected_while_changes_continue() {
 #[test]
 fn a_new_claim_replaces_the_nodes_earlier_one() {
     let mut a = Names::new(node("a"), 10);
-    a.claim(name("x"), 1, POLICY, 0).unwrap();
-    a.claim_confirmed(name("x"), 2, POLICY, FencingToken::from_raw(1), 0);
+    a.claim(name("x"), 1, 0).unwrap();
+    a.claim_confirmed(name("x"), 2, FencingToken::from_raw(1), 0);
     assert_eq!(a.process_ended(1), []);
     assert_eq!(a.owner("x").map(|owner| owner.pid.serial()), Some(2));
     let mut b = Names::new(node("b"), 10);
@@ -325,19 +319,6 @@ fn a_new_claim_replaces_the_nodes_earlier_one() {
     assert_eq!(b.copy_version(&node("a")).digest, a.announced().1);
     assert_eq!(a.process_ended(2).len(), 1);
     assert_eq!(a.own_count(), 0);
-}
-
-/// Two nodes that both claimed a name with a resolver, `b` earlier. Each has received the other's claim.
-fn clashed() -> (Names, Names) {
-    let (mut a, mut b) = (Names::new(node("a"), 10), Names::new(node("b"), 10));
-    b.claim(name("x"), 7, ConflictPolicy::Resolve, 100).unwrap();
-    a.claim(name("x"), 1, ConflictPolicy::Resolve, 200).unwrap();
-    let (at_a, at_b) = (tell_news(&mut b, &mut a), tell_news(&mut a, &mut b));
-    assert!(matches!(&at_a[..], [Change::Owner { owner: Some(owner), .. }] if owner.pid.serial() == 7));
-    assert!(
-        matches!(&at_b[..], [Change::Conflict { serial: 7, claimed_at, .. }] if *claimed_at == 200 << 16)
-    );
-    (a, b)
 }
 
 /// Sends `to` what `from` has not announced yet.
@@ -353,51 +334,20 @@ fn owner_of(names: &Names, name: &str) -> Option<u64> {
 }
 
 #[test]
-fn a_loser_withdraws_once_the_resolver_keeps_the_earlier_claim() {
-    let (mut a, mut b) = clashed();
-    assert_eq!(
-        (owner_of(&a, "x"), owner_of(&b, "x")),
-        (Some(7), Some(7)),
-        "the earlier claim holds it in the meantime"
-    );
-    assert_eq!(b.resolve("x", 7, 200 << 16, true), []);
-    assert!(matches!(&tell_news(&mut b, &mut a)[..], [Change::Lost { serial: 1, .. }]));
-    tell_news(&mut a, &mut b);
-    assert_eq!((owner_of(&a, "x"), owner_of(&b, "x")), (Some(7), Some(7)));
-    assert!(a.own.holder("x").is_none());
-    assert_eq!(b.copy_version(&node("a")).digest, a.announced().1);
-}
-
-#[test]
-fn a_resolver_may_yield_the_name_to_the_later_claim() {
-    let (mut a, mut b) = clashed();
-    let changes = b.resolve("x", 7, 200 << 16, false);
-    assert!(matches!(&changes[..], [
-        Change::Owner { owner: Some(owner), .. },
-        Change::Lost { serial: 7, .. },
-    ] if owner.pid.serial() == 1));
-    assert!(
-        matches!(&tell_news(&mut b, &mut a)[..], [Change::Owner { owner: Some(owner), .. }] if owner.pid.serial() == 1)
-    );
-    assert_eq!((owner_of(&a, "x"), owner_of(&b, "x")), (Some(1), Some(1)));
-}
-
-#[test]
-fn a_resolver_does_not_yield_to_a_withdrawn_claim() {
-    let (mut a, mut b) = clashed();
-    a.process_ended(1);
-    tell_news(&mut a, &mut b);
-    assert_eq!(b.resolve("x", 7, 200 << 16, false), []);
-    assert_eq!(owner_of(&b, "x"), Some(7));
-}
-
-#[test]
-fn a_claim_without_a_resolver_is_withdrawn_at_once() {
+fn a_name_has_no_owner_until_the_earliest_start_has_won() {
     let (mut a, mut b) = (Names::new(node("a"), 10), Names::new(node("b"), 10));
-    b.claim(name("x"), 7, ConflictPolicy::Resolve, 100).unwrap();
-    a.claim(name("x"), 1, ConflictPolicy::NotifyBoth, 200).unwrap();
-    let lost = tell_news(&mut b, &mut a);
-    assert!(matches!(&lost[1..], [Change::Lost { policy: ConflictPolicy::NotifyBoth, .. }]));
+    b.compete(name("x"), 7, 100).unwrap();
+    a.compete(name("x"), 1, 200).unwrap();
+    assert_eq!(tell_news(&mut a, &mut b), []);
+    assert!(matches!(&tell_news(&mut b, &mut a)[..], [Change::Lost { serial: 1, .. }]));
+    assert_eq!((owner_of(&a, "x"), owner_of(&b, "x")), (None, None));
+    assert_eq!(a.claim(name("x"), 2, 300).unwrap_err().pid.serial(), 7);
+    assert_eq!(a.win(&name("x"), 1), []);
+
+    assert_eq!(b.win(&name("x"), 7).len(), 1);
+    tell_news(&mut b, &mut a);
+    assert_eq!((owner_of(&a, "x"), owner_of(&b, "x")), (Some(7), Some(7)));
+    assert_eq!(a.copy_version(&node("b")).digest, b.announced().1);
 }
 
 /// One step of a random history.
@@ -446,7 +396,7 @@ fn play(history: &[Step]) -> Vec<Names> {
                             names.withdraw(name.as_str(), n as u64);
                         }
                     }
-                    all[node].claim_confirmed(name, n as u64, POLICY, FencingToken::from_raw(later), 0);
+                    all[node].claim_confirmed(name, n as u64, FencingToken::from_raw(later), 0);
                 }
             }
             Step::Restart { node: at } => {
@@ -456,7 +406,7 @@ fn play(history: &[Step]) -> Vec<Names> {
             }
             Step::Claim { node, name: n, wall_ms } => {
                 // The name may have an owner already.
-                let _ = all[node].claim(name(&format!("n{n}")), n as u64, POLICY, wall_ms);
+                let _ = all[node].claim(name(&format!("n{n}")), n as u64, wall_ms);
             }
             Step::End { node, serial } => drop(all[node].process_ended(serial)),
             Step::Meet { from, to } => drop(meet(&mut all, from, to)),
@@ -528,59 +478,6 @@ proptest! {
         prop_assert_eq!(&ends[1], &ends[2]);
     }
 
-    /// With resolvers that decide at any time and either way, each name ends with one claim that all nodes
-    /// see.
-    #[test]
-    fn each_name_ends_with_one_claim_for_any_resolver_decisions(
-        history in prop::collection::vec((step(3), any::<bool>(), any::<bool>()), 0..40),
-    ) {
-        let mut world: Vec<Names> = NODES.iter().map(|name| Names::new(node(name), 100)).collect();
-        let mut clashes: VecDeque<(usize, Name, u64, u64)> = VecDeque::new();
-        let keep = |at: usize, changes: Vec<Change>, clashes: &mut VecDeque<_>| {
-            for change in changes {
-                if let Change::Conflict { name, serial, claimed_at, .. } = change {
-                    clashes.push_back((at, name, serial, claimed_at));
-                }
-            }
-        };
-        for (step, decides, keeps) in history {
-            match step {
-                Step::Claim { node, name: n, wall_ms } => {
-                    let policy = if n < 3 { ConflictPolicy::Resolve } else { POLICY };
-                    let _ = world[node].claim(name(&format!("n{n}")), n as u64, policy, wall_ms);
-                }
-                Step::Meet { from, to } => {
-                    let changes = meet(&mut world, from, to);
-                    keep(to, changes, &mut clashes);
-                }
-                Step::End { node, serial } => drop(world[node].process_ended(serial)),
-                Step::Lose { at, peer } if at != peer => {
-                    let changes = world[at].peer_gone(&node(NODES[peer]).name);
-                    keep(at, changes, &mut clashes);
-                }
-                // Confirmed claims have no resolver.
-                Step::Lose { .. } | Step::Confirm { .. } | Step::Restart { .. } => {}
-            }
-            if decides && let Some((at, name, serial, claimed_at)) = clashes.pop_front() {
-                world[at].resolve(name.as_str(), serial, claimed_at, keeps);
-            }
-        }
-        for round in 0..8 {
-            for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
-                let changes = meet(&mut world, from, to);
-                keep(to, changes, &mut clashes);
-            }
-            while let Some((at, name, serial, claimed_at)) = clashes.pop_front() {
-                world[at].resolve(name.as_str(), serial, claimed_at, round % 2 == 0);
-            }
-        }
-        let views: Vec<_> = world.iter().map(view).collect();
-        prop_assert!(views[0] == views[1] && views[1] == views[2], "{:?}", views);
-        for (name, _) in &views[0] {
-            let holders = world.iter().filter(|names| names.own.holder(name.as_str()).is_some()).count();
-            prop_assert_eq!(holders, 1, "{} has one holder", name);
-        }
-    }
 
     /// The copy of a peer's claims is exact, whichever messages arrived, were repeated or were lost.
     #[test]
@@ -592,7 +489,7 @@ proptest! {
             let text = format!("n{n}");
             if claims {
                 // It may hold the name already.
-                let _ = a.claim(name(&text), n, POLICY, 0);
+                let _ = a.claim(name(&text), n, 0);
             } else {
                 a.withdraw(&text, n);
             }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::table::Names;
-use super::tests::{POLICY, name, node};
+use super::tests::{name, node};
 use crate::wire::control;
 
 const NAMES: [&str; 3] = ["x", "y", "z"];
@@ -12,7 +12,7 @@ const NAMES: [&str; 3] = ["x", "y", "z"];
 fn holder() -> Names {
     let mut names = Names::new(node("a"), 10);
     for text in NAMES {
-        names.claim(name(text), 1, POLICY, 0).unwrap();
+        names.claim(name(text), 1, 0).unwrap();
     }
     names
 }
@@ -20,7 +20,7 @@ fn holder() -> Names {
 #[test]
 fn a_withdrawal_needs_a_version_for_its_claim() {
     let (mut a, mut b) = (holder(), Names::new(node("b"), 10));
-    b.claim(name("x"), 1, POLICY, 9).unwrap();
+    b.claim(name("x"), 1, 9).unwrap();
     a.handle_update(&node("b"), b.take_updates().unwrap().remove(0), 0).unwrap();
     for (text, version, all, forged) in
         [("x", 2, false, 0), ("y", 2, false, 1), ("y", 3, false, 0), ("y", 3, true, 1), ("free", 2, false, 0)]
@@ -51,7 +51,7 @@ proptest! {
         let mut stream = Vec::new();
         for (step, text) in steps {
             match step {
-                Step::Claim => drop(b.claim(name(text), 1, POLICY, 9)),
+                Step::Claim => drop(b.claim(name(text), 1, 9)),
                 Step::Withdraw => drop(b.withdraw(text, 1)),
                 Step::Announce => stream.extend(b.take_updates().unwrap()),
                 Step::Page => stream.push(b.page(None).0),

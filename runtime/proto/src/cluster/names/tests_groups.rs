@@ -3,7 +3,6 @@ use super::table::OWN;
 use super::tests::{name, node};
 use super::*;
 use crate::id::Pid;
-use crate::registry::ConflictPolicy;
 use crate::wire::control;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -79,7 +78,7 @@ fn a_full_update_covers_names_and_memberships() {
     let ghost = control::Names { memberships: vec![ghost], version: 1, ..control::Names::default() };
     b.handle_update(&node("a"), ghost, 0).unwrap();
     for n in 0..901 {
-        a.claim(name(&format!("n{n}")), n, ConflictPolicy::default(), 0).unwrap();
+        a.claim(name(&format!("n{n}")), n, 0).unwrap();
         a.set_membership(name(&format!("g{}", n % 7)), n, 1 + n as u32 % 3);
     }
     // More changes than are remembered, so a full transfer is needed.
@@ -108,7 +107,7 @@ proptest! {
         for (serial, group, count, what) in changes {
             a.set_membership(name(&format!("g{group}")), serial, count);
             // It may hold the name already.
-            let _ = a.claim(name(&format!("n{group}")), serial, ConflictPolicy::default(), 0);
+            let _ = a.claim(name(&format!("n{group}")), serial, 0);
             if what == 0 {
                 a.process_ended(serial);
             }

@@ -53,7 +53,7 @@ impl ClusterNode {
     /// 2. Its [unique processes](Self::run_unique) end. The node serves calls meanwhile, and for half a second, so that peers
     ///    have seen the first step.
     /// 3. Its supervision trees and [global servers](crate::Runtime::start_global) stop, the latest first, until no server is left
-    ///    that another node takes over.
+    ///    that another node takes over. If there was one, peers get another half second to see that.
     /// 4. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
     ///    The node waits until no call is in flight and no process has work.
     /// 5. The remaining trees stop. Step 4 leaves them 5 s, or half of its own time if that is less.
@@ -189,7 +189,12 @@ impl Core {
             if has_roots { until - reserve.min(until.saturating_duration_since(from) / 2) } else { until }
         };
         self.pause_until((begun + NOTICE).min(leaving_time(begun, NOTICE))).await;
-        self.stop_roots(Roots::ToHandOver, until).await;
+        if !self.runtime.roots(Roots::ToHandOver).is_empty() {
+            self.stop_roots(Roots::ToHandOver, until).await;
+            // A call under one of their names may still be on its way. Its caller must get a refusal, and not a lost connection.
+            let stopped = clock.now();
+            self.pause_until((stopped + NOTICE).min(leaving_time(stopped, NOTICE))).await;
+        }
 
         self.runtime.refuse_remote_calls();
         let is_idle = self.becomes_idle(leaving_time(clock.now(), UNIQUE_GRACE)).await;
@@ -256,7 +261,7 @@ impl StopSignals {
     }
 }
 
-/// How long peers have to see that the node's processes have left their groups.
+/// How long peers have to see that the node's processes have left their groups, or have given up their names.
 const NOTICE: Duration = Duration::from_millis(500);
 /// The pause between two scans of all processes doubles from the first of these to the second.
 const IDLE_PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -177,6 +177,22 @@ fn rolls_of_a_store_and_a_leader_lose_no_acknowledged_write() {
 }
 
 #[test]
+fn a_call_that_crosses_the_end_of_the_last_server_is_safe_to_retry() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        start(&there, tree(Strategy::OneForOne, [Part::new("leader", &Log::default()).global()])).await;
+
+        let left = there.leave(LONG);
+        let calls = (0..100).map(async |delay| {
+            sleep(ms(550 + delay)).await;
+            here.runtime().call(&global("leader"), ()).await.expect_err("the server is stopping")
+        });
+        assert_eq!(join_all(calls).await.into_iter().find(CallError::may_have_happened), None);
+        assert!(left.await.is_complete());
+    });
+}
+
+#[test]
 fn servers_that_lose_their_names_together_finish_in_a_tree() {
     seeded(async |_, world| {
         let nodes = ["first", "second"].map(|name| world.node(name));

@@ -63,15 +63,19 @@ const DETECTED_BY: &[(Bug, &str, u64)] = &[
     (Bug::OneWatermark, "busy/slow-peer", 1),
     (Bug::PathQueueFilled, "busy/slow-peer", 1),
     (Bug::HandshakeIgnored, "smoke/two-nodes", 1),
+    (Bug::NoWitness, "names/stale-holder", 1),
 ];
 /// Only the model finds these.
-const WITHOUT_SCENARIO: [Bug; 6] = [
+const WITHOUT_SCENARIO: [Bug; 9] = [
     Bug::AckOfAnother,
     Bug::OldestKept,
     Bug::NameOutlivesProcess,
     Bug::DownBeforeWithdrawal,
     Bug::DownBeforeReply,
     Bug::ImpatientSupervisor,
+    Bug::ResolvesBeforeWon,
+    Bug::NoTerminate,
+    Bug::LeaveSkipsSupervisors,
 ];
 /// Only a scenario finds these.
 const MISSED_BY_EXPLORE: [&str; 2] = ["clock-set-back", "damaged-is-reported"];

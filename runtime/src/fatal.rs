@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::cluster::{
     AclFileError, AuditError, BindError, ClientError, IdentityError, SettingsError, StartNodeError,
-    UniqueChildError,
+    UniqueError,
 };
 use crate::server::StartError;
 
@@ -27,5 +27,5 @@ debug_as_message!(
     SettingsError,
     StartError,
     StartNodeError,
-    UniqueChildError
+    UniqueError
 );

@@ -134,7 +134,7 @@ pub mod topic;
 
 /// What most programs need: `use regatta::prelude::*;`.
 pub mod prelude {
-    pub use crate::cluster::Quorum;
+    pub use crate::cluster::{Factory, Quorum};
     pub use crate::server::ServerOptions;
     pub use crate::supervisor::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
     pub use crate::topic::Topic;

@@ -11,12 +11,10 @@ use std::time::{Duration, Instant};
 
 use regatta::actor::{self, AckError, IntoExit};
 use regatta::cluster::{self, identity, tls};
-use regatta::server::{self, LocalOnly, ServerOptions, ServerPlace};
+use regatta::server::{self, LocalOnly, ServerPlace};
 use regatta::supervisor::{self, ChildSpec, ControlError, Order, Outcome, Refused, Shutdown};
 use regatta::supervisor::{Strategy, Supervisor, SupervisorSpec};
-use regatta::{
-    CallError, ClusterNode, ExitReason, Identity, NodeName, Runtime, SendError, ServerRef, SystemClock, net,
-};
+use regatta::{CallError, ExitReason, Identity, NodeName, Runtime, SendError, SystemClock, net};
 use regatta_proto::connection::close::CloseCode;
 
 /// Only keeps a failed test from hanging.
@@ -141,12 +139,12 @@ fn earlier_variants_with_fields_build_their_successors() {
 async fn a_supervisor_carries_out_the_earlier_orders() {
     let runtime = Runtime::new();
     let supervisor = runtime.start::<Supervisor>(SupervisorSpec::new(Strategy::OneForOne)).await.unwrap();
-    let order = async |order| runtime.call_within(&supervisor, order, PATIENCE).await.unwrap();
+    let order = async |order| runtime.call_timeout(&supervisor, order, PATIENCE).await.unwrap();
     let id = || "child".to_owned();
 
     assert!(matches!(order(Order::Start(LocalOnly(idle("child")))).await, Outcome::Started(_)));
     order(Order::Start(LocalOnly(idle("other")))).await;
-    assert_eq!(runtime.supervision_tree(PATIENCE).await[0].size(), 2);
+    assert_eq!(runtime.supervision_tree(PATIENCE).await[0].child_count(), 2);
 
     assert_eq!(order(Order::Terminate(id())).await, Outcome::Done);
     assert!(matches!(order(Order::Count).await, Outcome::Counts(counts) if counts.active == 1));
@@ -158,48 +156,6 @@ async fn a_supervisor_carries_out_the_earlier_orders() {
     assert!(matches!(order(Order::Which).await, Outcome::Children(children) if children.len() == 1));
 }
 
-#[tokio::test]
-async fn the_earlier_methods_of_a_runtime_see_its_processes() {
-    let runtime = Runtime::new();
-    let pid = runtime.spawn(|_| std::future::pending::<()>()).pid();
-    runtime.join_group("workers", pid).unwrap();
-
-    assert_eq!(runtime.list(), [pid]);
-    assert_eq!(runtime.info(pid).unwrap().pid, pid);
-    assert_eq!(runtime.infos(0, 10)[0].pid, pid);
-    assert_eq!(runtime.groups_with_members()[0].as_str(), "workers");
-    assert_ne!(runtime.reference(), runtime.reference());
-
-    assert!(runtime.shutdown_within(PATIENCE).await.unresponsive.is_empty());
-    assert!(!runtime.try_send(pid, "too late").unwrap_err().may_have_happened());
-}
-
-#[tokio::test]
-async fn a_process_uses_the_earlier_methods_of_its_context() {
-    let runtime = Runtime::new();
-    let child = ChildSpec::started_by("inner", |context| {
-        Box::pin(async {
-            let inner = context.start_link::<Supervisor>(SupervisorSpec::new(Strategy::OneForOne)).await?;
-            Ok(inner.to_pid().unwrap())
-        })
-    });
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
-    let started = runtime.start_with::<Supervisor>(ServerOptions::default(), spec).await.unwrap();
-    let supervisor = ServerRef::<Supervisor>::at(started.place().clone());
-    assert_eq!(*supervisor.place(), ServerPlace::Pid(started.to_pid().unwrap()));
-
-    let process = runtime.spawn(|mut context| async move {
-        let counts = context.call_within(&supervisor, Order::Count, PATIENCE).await.unwrap();
-        assert!(matches!(counts, Outcome::Counts(counts) if counts.active == 1));
-
-        context.send(context.pid(), "before").await.unwrap();
-        let mark = context.mark();
-        context.send(context.pid(), "after").await.unwrap();
-        assert_eq!(context.recv_match_after(mark, |_| true).await.message().unwrap(), "after");
-    });
-    assert_eq!(process.join().await, ExitReason::Normal);
-}
-
 #[test]
 fn the_earlier_trait_converts_what_a_body_returns() {
     fn reason(returned: impl actor::process::IntoExit) -> ExitReason {
@@ -208,33 +164,6 @@ fn the_earlier_trait_converts_what_a_body_returns() {
 
     assert_eq!(().into_exit(), ExitReason::Normal);
     assert_eq!(reason(Err::<(), _>("failed")), ExitReason::custom("failed"));
-}
-
-#[tokio::test]
-async fn the_earlier_methods_of_a_node_see_its_connections() {
-    let identity = Identity::generate().unwrap();
-    let bind =
-        |name| ClusterNode::builder(name, Runtime::new(), &identity).guard(false).bind(loopback()).unwrap();
-    let london = bind("london");
-    let tokyo = bind("tokyo");
-    tokyo.connect(london.local_addr().unwrap()).await.unwrap();
-
-    assert_eq!(tokyo.links()[0].peer, london.id().clone());
-    assert_eq!(tokyo.why_down("london"), None);
-}
-
-#[test]
-fn the_earlier_server_name_of_a_node_is_in_its_certificate() {
-    let name: NodeName = "london".parse().unwrap();
-    let identity = identity::ClusterCa::generate().unwrap().issue("london").unwrap();
-    let configs =
-        tls::TlsConfigs::new(&identity, Arc::new(rustls::time_provider::DefaultTimeProvider)).unwrap();
-
-    assert_eq!(configs.server_name_of(&name), format!("london.{}.internal", identity.cluster()));
-    assert_eq!(
-        cluster::quic::endpoint_config(&identity, &name, None).get_max_udp_payload_size(),
-        cluster::endpoint_config(&identity, &name, None).get_max_udp_payload_size(),
-    );
 }
 
 /// An engine that takes one datagram and is done.

@@ -371,6 +371,10 @@ impl AnyKind {
     }
 
     async fn prepare_with(self, node: &ClusterNode, goodbyes: Goodbyes) -> Result<Prepared, HostError> {
+        if !node.knows_cluster_size() {
+            return Err(HostError::UnknownSize);
+        }
+
         let kind = self.name;
         let shards = self.settings.shards;
         let mut layout = Layout { shards, store: None };

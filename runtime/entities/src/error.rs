@@ -240,6 +240,12 @@ pub enum HostError {
     /// The node hosts a kind of this name already.
     #[error("this node hosts `{0}` already")]
     AlreadyHosted(&'static str),
+    /// The node does not [know the size of its cluster](regatta::ClusterNode::knows_cluster_size).
+    #[error(
+        "the node does not know the size of its cluster, so each node could take all shards; give the nodes the store as \
+         their roster, or set `expect_nodes` to their number"
+    )]
+    UnknownSize,
     /// The node began to leave before it was ready.
     #[error("the node leaves the cluster")]
     Leaving,

@@ -174,11 +174,13 @@ impl Hostile {
     }
 
     fn control(&mut self) -> ControlBody {
-        match self.random.u8(..10) {
+        match self.random.u8(..12) {
             0 | 1 => ControlBody::Names(self.names()),
             2 | 3 => ControlBody::Members(control::Members { members: self.some(Self::member) }),
             4 => ControlBody::Connections(self.connections()),
             5 | 6 => ControlBody::NamesRequest(control::NamesRequest {}),
+            10 => ControlBody::NamesInDoubt(self.names_of_node()),
+            11 => ControlBody::NamesGivenUp(self.names_of_node()),
             7 => ControlBody::Ballots(control::Ballots {
                 released: self
                     .some(|this| control::Released { name: this.name().to_string(), token: this.token() }),
@@ -190,6 +192,14 @@ impl Hostile {
                 answered: self.number(),
             }),
             _ => ControlBody::Votes(control::Votes { votes: self.some(Self::vote), voters: self.number() }),
+        }
+    }
+
+    fn names_of_node(&mut self) -> control::NamesOfNode {
+        control::NamesOfNode {
+            incarnation: self.member().incarnation,
+            version: self.number(),
+            claims: self.some(Self::claim),
         }
     }
 

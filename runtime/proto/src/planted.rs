@@ -123,6 +123,14 @@ bugs! {
     DownBeforeReply = "down-before-reply",
     /// A supervisor counts it as a failure when a node that is starting or leaving refuses its child.
     ImpatientSupervisor = "impatient-supervisor",
+    /// A node that is cut off from one other node lists that node's names for as long as the cut lasts.
+    NoWitness = "no-witness",
+    /// The name of a start resolves before the start has won it.
+    ResolvesBeforeWon = "resolves-before-won",
+    /// A server that does not trap exits ends without `terminate` when its supervisor stops it.
+    NoTerminate = "no-terminate",
+    /// A node that leaves stops its global servers at once, and not through their supervisors.
+    LeaveSkipsSupervisors = "leave-skips-supervisors",
 }
 
 thread_local! {

@@ -70,9 +70,8 @@ impl fmt::Display for FencingToken {
 /// `connect_all = false`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Quorum {
-    /// More than half of the voters that this node knows, including those that are down. A voter that left
-    /// stops counting after two leases; one that was lost, when it is forgotten. Nodes that join during a
-    /// split are known to one side only: see [`Quorum::Of`].
+    /// More than half of the expected voters, or of those that this node knows if they are more, including those that are
+    /// down. A voter that left stops counting after two leases; one that was lost, when it is forgotten.
     #[default]
     Majority,
     /// More than half of this many voters, or of those that this node knows if they are more. Safe even if

@@ -28,7 +28,7 @@ pub struct SpawnRequest {
     pub args: Bytes,
 }
 
-/// What a supervisor adds to its [`SpawnRequest`].
+/// What a caller that waits for the start adds to its [`SpawnRequest`]. If it links, it becomes the child's parent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChildStart {
@@ -61,9 +61,7 @@ pub enum SpawnRefusal {
     /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node or its runtime is shutting down.
     #[error("it is leaving, or the rate limit or the quota of processes is exceeded; try again later")]
     Limited,
-    /// The factory rejected its arguments.
-    ///
-    /// A factory can refuse a spawn only by panicking, so Regatta never sends this.
+    /// The factory of a server cannot read its arguments.
     #[error("the factory rejected its arguments: {}", .0.escape_debug())]
     BadArgs(String),
     /// The factory panicked.

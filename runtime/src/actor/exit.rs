@@ -64,7 +64,10 @@ pub(crate) fn take_exit(cell: &Arc<ProcessCell>, from: Pid, reason: ExitReason) 
 
 /// Whether the process is a server, and its node or its parent shuts it down, or its parent is lost.
 fn is_stop_request(cell: &ProcessCell, state: &mut State, from: Pid, reason: &ExitReason) -> bool {
-    if !cell.has(HAS_STARTED) || !matches!(reason, ExitReason::Shutdown | ExitReason::NoConnection) {
+    if planted!(NoTerminate)
+        || !cell.has(HAS_STARTED)
+        || !matches!(reason, ExitReason::Shutdown | ExitReason::NoConnection)
+    {
         return false;
     }
     let is_local_parent = cell.runtime().is_here(from) && from.serial() == cell.meta.parent;

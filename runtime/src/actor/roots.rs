@@ -27,6 +27,14 @@ pub(crate) enum Roots {
 impl Runtime {
     /// Stops roots, and returns when none is left that ran at the call.
     pub(crate) async fn stop_roots(&self, which: Roots) {
+        if planted!(LeaveSkipsSupervisors) {
+            let mut servers = Vec::new();
+            self.inner
+                .table
+                .scan(|_, cell| cell.has(ENDS_WITH_NODE), &mut |cell| servers.push(ProcessHandle { cell }));
+            servers.iter().for_each(|server| self.ask_to_end(server, ExitReason::Shutdown));
+        }
+
         let last = self.inner.table.reserved();
         // A root may leave processes behind that are roots from then on.
         loop {

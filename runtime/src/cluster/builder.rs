@@ -214,11 +214,11 @@ impl ClusterNodeBuilder {
     }
 
     /// Sets how many nodes the cluster has, not counting [hidden](Self::hidden) ones, clients, and those without
-    /// [`connect_all`](Self::connect_all). Set it on every node of a cluster that uses confirmed names or unique processes.
+    /// [`connect_all`](Self::connect_all). Confirmed names, unique processes and entities need this or a
+    /// [`roster`](Self::roster).
     ///
     /// A name then needs the votes of more than half of so many nodes, or of the nodes that this one knows if they are
-    /// more. Without it, nodes that start before they find each other each confirm the name alone. The node is also
-    /// [ready](ClusterNode::ready) only while it is connected to more than half of them.
+    /// more. The node is also [ready](ClusterNode::ready) only while it is connected to more than half of them.
     ///
     /// Change it by one at a time, on all nodes before the next change: `docs/DEPLOY.md` has the steps. 0 means that the
     /// number is not known, which is the default.

@@ -4,7 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 
 use regatta_proto::host::CallError;
-use regatta_proto::id::ParseIdError;
+use regatta_proto::id::{ParseIdError, Pid};
+use regatta_proto::reason::ExitReason;
 use regatta_proto::spawn::SpawnRefusal;
 use regatta_proto::wire::features::Feature;
 use thiserror::Error;
@@ -14,7 +15,7 @@ pub use regatta_proto::host::ConnectError;
 use super::access::AclFileError;
 use super::trust::CertificateError;
 use crate::actor::SendError;
-use crate::supervisor::Restart;
+use crate::server::CodecError;
 
 #[doc(hidden)]
 pub use crate::compat::cluster_error::*;
@@ -148,7 +149,7 @@ pub enum ForgetError {
     },
 }
 
-/// Why [`spawn_remote`](crate::ClusterNode::spawn_remote) did not return a process.
+/// Why [`start_on`](crate::ClusterNode::start_on) or [`spawn_remote`](crate::ClusterNode::spawn_remote) did not return a process.
 ///
 /// After the last three, a process may have been started.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -166,6 +167,18 @@ pub enum SpawnError {
     /// The node lacks a feature that the options need. The request was not sent.
     #[error("the node runs a release without {0}; the request was not sent; upgrade that node")]
     Unsupported(Feature),
+    /// The arguments of a start cannot be encoded. The request was not sent.
+    #[error("the arguments cannot be encoded: {0}")]
+    Encode(CodecError),
+    /// A live process has the name of the start. The server has ended without running `init`.
+    #[error("the name is taken by {by}")]
+    Taken {
+        /// The process that has the name.
+        by: Pid,
+    },
+    /// `init` returned this reason or panicked, or the server was ended before `init` returned.
+    #[error("the server did not start: {0}")]
+    Init(ExitReason),
     /// The node's reply was not one to a spawn.
     #[error("the node's reply was not understood; a process may have been started")]
     BadReply,
@@ -182,7 +195,13 @@ impl SpawnError {
     #[must_use]
     pub const fn may_have_happened(&self) -> bool {
         match self {
-            Self::NotSent(_) | Self::TooManyCalls | Self::Refused(_) | Self::Unsupported(_) => false,
+            Self::NotSent(_)
+            | Self::TooManyCalls
+            | Self::Refused(_)
+            | Self::Unsupported(_)
+            | Self::Encode(_)
+            | Self::Taken { .. }
+            | Self::Init(_) => false,
             Self::BadReply | Self::ConnectionLost | Self::Timeout => true,
         }
     }
@@ -200,19 +219,17 @@ impl From<CallError> for SpawnError {
     }
 }
 
-/// Why a child cannot be the only one of its name in the cluster.
+/// Why a node has not become a candidate for a unique process.
 #[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum UniqueChildError {
+pub enum UniqueError {
     /// The text is not a valid process name.
     #[error(transparent)]
     Name(#[from] ParseIdError),
-    /// A unique child is always started again, because the other candidates do not learn why it ended.
-    #[error("the child is `Restart::{0:?}`, and a unique one must be `Restart::Permanent`")]
-    NotPermanent(Restart),
-    /// A child of `ChildSpec::from_fn` runs as soon as it has a pid, before the name can be confirmed for it.
-    #[error(
-        "the child has a custom start; use `ChildSpec::process` or `server`, or put it below a `supervisor`"
-    )]
-    CustomStart,
+    /// The node does not [know the size of its cluster](crate::ClusterNode::knows_cluster_size).
+    #[error("{UNKNOWN_SIZE}")]
+    UnknownSize,
 }
+
+pub(super) const UNKNOWN_SIZE: &str = "the node does not know the size of its cluster, so each node could confirm the name alone; \
+    set `expect_nodes` to the number of nodes, or give them a roster";

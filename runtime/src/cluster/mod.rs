@@ -17,10 +17,10 @@
 //! | To | See |
 //! |---|---|
 //! | configure a node in code, or from a file and variables | [`ClusterNodeBuilder`], [`NodeSettings`] |
-//! | find a process from any node | [`ClusterNode::register_global`] |
+//! | call a server from any node | [`Runtime::start_global`](crate::Runtime::start_global) |
 //! | run one server in the whole cluster | [`ClusterNode::run_unique_server`] |
 //! | let nodes come and go under any name, with a database | [`Roster`] |
-//! | start a process on another node | [`ClusterNode::spawn_remote`] |
+//! | start a server on another node | [`ClusterNode::start_on`] |
 //! | decide who may connect, and what peers may do | [`Identity`], [`Acl`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
 
@@ -92,7 +92,7 @@ pub use builder::ClusterNodeBuilder;
 pub use client::{ClientError, ClusterClient};
 pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
 pub use discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
-pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueChildError};
+pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueError};
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };
@@ -104,7 +104,7 @@ pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};
 pub use roster::{Roster, RosterFuture, RosterRow, RosterSummary, RosterWrite};
 pub use settings::{NodeSettings, SettingsError, StartNodeError};
-pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
+pub use spawn::{Factory, RemoteChild, SpawnRemote, Spawnable};
 pub use state::reporters::{Blocked, Report, Reporter};
 #[doc(hidden)]
 pub use trust::NodeCredentials;

@@ -174,7 +174,6 @@ impl ClusterNodeBuilder {
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
         let rounds = self.roster.map(|roster| roster::Rounds::new(&core, roster));
-        core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
         core.life.first_searches.store(self.discoveries.0.len(), Ordering::Relaxed);
         let has_peers = !self.discoveries.0.is_empty() || rounds.is_some() || self.expected_nodes > Some(1);
         core.life.has_joined.advance(|_| !has_peers);

@@ -4,12 +4,10 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `paths` | types, constants and modules; the module that had them re-exports them |
-//! | `methods` | methods |
 //! | `variants` | variants of enums, as associated constants and functions |
 //! | `driver` | the network loop, for an engine of the program's own |
 
 mod driver;
-mod methods;
 mod paths;
 mod variants;
 

@@ -6,7 +6,7 @@ use regatta_proto::reason::ExitReason;
 use super::starting::{StartFailure, Wait};
 use super::{Server, ServerOptions, ServerRef, StartError};
 use crate::actor::cell::ENDS_WITH_NODE;
-use crate::actor::{Context, ProcessHandle, Runtime, SpawnOptions};
+use crate::actor::{Context, Runtime, SpawnOptions};
 
 /// # Servers with a global name
 impl Runtime {
@@ -55,43 +55,6 @@ impl Runtime {
         args: S::Args,
     ) -> Result<ServerRef<S>, StartError> {
         self.launch_server::<S>(options, Some(name.into()), SpawnOptions::default(), args).reference().await
-    }
-
-    /// Like [`start_global`](Self::start_global), but does not wait. This is for the factory of a
-    /// [`remote_child`](crate::ClusterNode::remote_child), whose supervisor waits instead. A plain remote spawn returns before the
-    /// server has the name, unless it passes the same name as [`SpawnRemote::register`](crate::SpawnRemote::register).
-    ///
-    /// ```
-    /// use regatta::prelude::*;
-    ///
-    /// fn offer<S: Server<Args = Vec<u8>>>(node: &ClusterNode) {
-    ///     node.register_spawnable("lobby", |runtime, args| {
-    ///         runtime.spawn_global_server::<S>("lobby", ServerOptions::default(), args).pid()
-    ///     });
-    /// }
-    /// ```
-    pub fn spawn_global_server<S: Server>(
-        &self,
-        name: impl Into<String>,
-        options: ServerOptions,
-        args: S::Args,
-    ) -> ProcessHandle {
-        self.launch_server::<S>(options, Some(name.into()), SpawnOptions::default(), args).detach()
-    }
-}
-
-impl Context {
-    /// Like [`Runtime::start_global`], with this process as the parent and a link, as in [`start_link`](Self::start_link).
-    ///
-    /// # Errors
-    /// As [`Runtime::start_global`].
-    pub async fn start_link_global<S: Server>(
-        &self,
-        name: impl Into<String>,
-        options: ServerOptions,
-        args: S::Args,
-    ) -> Result<ServerRef<S>, StartError> {
-        self.launch_linked::<S>(options, Some(name.into()), args).reference().await
     }
 }
 

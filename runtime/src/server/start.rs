@@ -77,39 +77,24 @@ impl Runtime {
     /// Spawns a server that starts with the arguments that `args` returns, or ends if it returns none.
     pub(crate) fn start_later<S: Server>(
         &self,
-        options: ServerOptions,
-        global: Option<String>,
         args: impl Future<Output = Option<S::Args>> + Send + 'static,
     ) -> ProcessHandle {
-        let ServerOptions { name, label, mailbox } = options;
-        let label = Some(label.unwrap_or_else(|| type_name::<S>().to_owned()));
-        let spawn = SpawnOptions { label, mailbox, ..SpawnOptions::default() };
+        let spawn = SpawnOptions { label: Some(type_name::<S>().to_owned()), ..SpawnOptions::default() };
         self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| async move {
             let Some(args) = args.await else { return ExitReason::Shutdown };
-            run::serve::<S>(ctx, args, Names { local: name, global }, oneshot::channel().0).await
+            run::serve::<S>(ctx, args, Names { local: None, global: None }, oneshot::channel().0).await
         })
     }
 
     /// Starts a server without waiting for its `init`. If that fails, the process ends with its reason.
     ///
-    /// This is for functions that cannot wait, such as the factories of a node. The supervisor of a
-    /// [`remote_child`](crate::ClusterNode::remote_child) waits for the `init`.
-    ///
-    /// ```
-    /// use regatta::server::ServerOptions;
-    /// use regatta::{ClusterNode, Server};
-    ///
-    /// fn offer<S: Server<Args = Vec<u8>>>(node: &ClusterNode) {
-    ///     node.register_spawnable("server", |runtime, args| {
-    ///         runtime.spawn_server::<S>(ServerOptions::default(), args).pid()
-    ///     });
-    /// }
-    /// ```
+    /// This is for functions that cannot wait. If the factory of a [`remote_child`](crate::ClusterNode::remote_child) calls it,
+    /// the supervisor waits for the `init`.
     pub fn spawn_server<S: Server>(&self, options: ServerOptions, args: S::Args) -> ProcessHandle {
         self.launch_server::<S>(options, None, SpawnOptions::default(), args).detach()
     }
 
-    pub(super) fn launch_server<S: Server>(
+    pub(crate) fn launch_server<S: Server>(
         &self,
         options: ServerOptions,
         global: Option<String>,

@@ -60,7 +60,7 @@ impl StartingServer {
     }
 
     /// Leaves the wait to the caller of [`collect`](Self::collect), if there is one.
-    pub(super) fn detach(self) -> ProcessHandle {
+    pub(crate) fn detach(self) -> ProcessHandle {
         let process = self.process.clone();
         DETACHED.with(|detached| {
             if let Some(servers) = &mut *detached.borrow_mut() {

@@ -3,16 +3,14 @@
 use std::any::TypeId;
 use std::fmt;
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_proto::reason::ExitReason;
 use serde::{Deserialize, Serialize};
 
 use super::run::Supervisor;
 use super::starter::{FnStarter, GlobalStarter, Starter, Starting};
-use crate::actor::{Context, IntoExitReason, ProcessHandle, SpawnOptions};
+use crate::actor::{Context, IntoExitReason, SpawnOptions};
 use crate::server::{Server, ServerOptions, StartError};
 
 /// Which other children are restarted when a child is restarted. Any of them that are
@@ -68,20 +66,14 @@ pub enum ChildKind {
     Supervisor,
 }
 
-/// Spawns the process of a child, which runs none of the child's code until the future returns `true`.
-pub(crate) type DeferredStart =
-    Arc<dyn Fn(&Context, Pin<Box<dyn Future<Output = bool> + Send>>) -> ProcessHandle + Send + Sync>;
-
 /// Describes a child: how it is started, restarted and stopped.
 #[derive(Clone)]
 pub struct ChildSpec {
     pub(super) id: String,
-    pub(crate) restart: Restart,
+    pub(super) restart: Restart,
     pub(super) shutdown: Shutdown,
     pub(super) kind: ChildKind,
     pub(super) starter: Box<dyn Starter>,
-    /// `None` if the program spawns the process itself.
-    pub(crate) deferred: Option<DeferredStart>,
 }
 
 impl ChildSpec {
@@ -93,15 +85,7 @@ impl ChildSpec {
     {
         let id = id.into();
         let label = id.clone();
-        let later = (label.clone(), body.clone());
-        let deferred: DeferredStart = Arc::new(move |ctx, may_run| {
-            let (label, body) = later.clone();
-            ctx.spawn(move |ctx| async move {
-                ctx.set_label(label);
-                if may_run.await { body(ctx).await.into_exit_reason() } else { ExitReason::Shutdown }
-            })
-        });
-        let child = Self::from_fn(id, move |ctx| {
+        Self::from_fn(id, move |ctx| {
             let options = SpawnOptions {
                 label: Some(label.clone()),
                 link: Some(ctx.pid()),
@@ -110,8 +94,7 @@ impl ChildSpec {
             };
             let child = ctx.runtime().spawn_with(options, body.clone());
             Box::pin(async move { Ok(child.pid()) })
-        });
-        Self { deferred: Some(deferred), ..child }
+        })
     }
 
     /// A server. `args` is called for each start.
@@ -120,16 +103,13 @@ impl ChildSpec {
         options: ServerOptions,
         args: impl Fn() -> S::Args + Send + Sync + 'static,
     ) -> Self {
-        let args = Arc::new(args);
-        let deferred = deferred_server::<S>(options.clone(), None, args.clone());
-        let child = Self::from_fn(id, move |ctx| {
+        Self::from_fn(id, move |ctx| {
             let (options, args) = (options.clone(), args());
             Box::pin(async move {
                 let server = ctx.start_link_with::<S>(options, args).await?;
                 Ok(server.pid().expect("a server that was started is known by its pid"))
             })
-        });
-        Self { deferred: Some(deferred), ..child }
+        })
     }
 
     /// A server that is [started under a global name](crate::Runtime::start_global), which is also the child's id. `args` is
@@ -154,24 +134,24 @@ impl ChildSpec {
     ) -> Self {
         let name = name.into();
         let global = Some(name.clone());
-        let args = Arc::new(args);
-        let deferred = deferred_server::<S>(options.clone(), global.clone(), args.clone());
-
         let launch =
             Arc::new(move |ctx: &Context| ctx.launch_linked::<S>(options.clone(), global.clone(), args()));
         let starter = GlobalStarter { name: name.clone(), launch, holder: None, launched: None };
-        let child = Self { deferred: Some(deferred), ..Self::with_starter(name, Box::new(starter)) };
-        if TypeId::of::<S>() == TypeId::of::<Supervisor>() { child.into_supervisor() } else { child }
+        Self::with_starter(name, Box::new(starter)).of_server::<S>()
     }
 
     /// A supervisor below this one.
     pub fn supervisor(id: impl Into<String>, spec: SupervisorSpec) -> Self {
         let id = id.into();
         let options = ServerOptions { label: Some(id.clone()), ..ServerOptions::default() };
-        Self::server::<Supervisor>(id, options, move || spec.clone()).into_supervisor()
+        Self::server::<Supervisor>(id, options, move || spec.clone()).of_server::<Supervisor>()
     }
 
-    fn into_supervisor(self) -> Self {
+    /// Gives a supervisor its kind, and all the time that it needs to stop.
+    pub(crate) fn of_server<S: Server>(self) -> Self {
+        if TypeId::of::<S>() != TypeId::of::<Supervisor>() {
+            return self;
+        }
         Self { kind: ChildKind::Supervisor, shutdown: Shutdown::Infinity, ..self }
     }
 
@@ -191,7 +171,6 @@ impl ChildSpec {
             shutdown: Shutdown::Timeout(SHUTDOWN_TIMEOUT),
             kind: ChildKind::default(),
             starter,
-            deferred: None,
         }
     }
 
@@ -273,18 +252,6 @@ impl SupervisorSpec {
         self.children.push(child);
         self
     }
-}
-
-fn deferred_server<S: Server>(
-    options: ServerOptions,
-    global: Option<String>,
-    args: Arc<dyn Fn() -> S::Args + Send + Sync>,
-) -> DeferredStart {
-    Arc::new(move |ctx, may_run| {
-        let args = args.clone();
-        let args = async move { may_run.await.then(|| args()) };
-        ctx.runtime().start_later::<S>(options.clone(), global.clone(), args)
-    })
 }
 
 /// The default time that a child has to end, as in OTP.

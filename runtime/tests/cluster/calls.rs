@@ -99,7 +99,7 @@ fn a_timeout_may_have_any_length() {
             assert_eq!(acked.join().await, ExitReason::Normal);
             let options = SpawnRemote { deadline: Some(timeout), ..SpawnRemote::default() };
             let child = a.spawn_remote_with("b", "ledger", Vec::new(), options).await.expect("it starts");
-            let name = ConfirmName { deadline: Some(timeout), ..ConfirmName::default() };
+            let name = ConfirmName { quorum: regatta::cluster::Quorum::Of(2), deadline: Some(timeout) };
             b.register_global_confirmed("name", child.pid, name).await.expect("both nodes vote");
             b.runtime().kill(child.pid);
             b.settled(|b| b.whereis_global("name").is_none()).await;

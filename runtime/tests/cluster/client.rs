@@ -73,7 +73,8 @@ fn a_client_is_no_member_and_no_voter() {
         assert_eq!(a.view().members, [a.id().clone()]);
         // Of four voters, one would be no majority.
         let probe = Probe::start(&a);
-        let confirmed = a.register_global_confirmed("svc", probe.pid(), ConfirmName::default()).await;
+        let options = ConfirmName { quorum: regatta::cluster::Quorum::Of(1), deadline: None };
+        let confirmed = a.register_global_confirmed("svc", probe.pid(), options).await;
         confirmed.expect("its own vote is enough");
         for client in clients {
             client.settled(|client| client.whereis_global("svc").is_some()).await;

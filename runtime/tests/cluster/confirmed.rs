@@ -10,7 +10,7 @@ use super::world::{Probe, anywhere, connect, run, shared};
 /// A node with a short lease, which votes soon after its start.
 fn bind(name: &str, identity: &Identity) -> ClusterNode {
     let limits = Limits { lease: Duration::from_millis(400), ..Limits::default() };
-    let builder = ClusterNode::builder(name, Runtime::new(), identity).limits(limits);
+    let builder = ClusterNode::builder(name, Runtime::new(), identity).limits(limits).expect_nodes(1);
     builder.bind(anywhere()).expect("the node starts")
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::attach::{Action, GetHealth, Operate};
-use regatta::cluster::{ClusterNodeBuilder, NotReady, Quorum, StaticSeeds};
+use regatta::cluster::{ClusterNodeBuilder, NotReady, Quorum};
 use regatta::server::ServerOptions;
 use regatta::{
     CallError, ClusterNode, Context, ExitReason, Identity, Limits, Next, ProcessHandle, ReplyTo, Runtime,
@@ -265,23 +265,5 @@ fn a_node_is_ready_while_it_reaches_a_majority_of_the_expected_nodes() {
 
         let (readiness, _) = tokio::join!(a.ready(), a.leave(LONG));
         assert_eq!(readiness.reasons(), [NotReady::Leaving], "the wait ends");
-    });
-}
-
-#[test]
-fn a_node_with_a_discovery_that_confirms_a_name_alone_says_so_unless_it_expects_to_be_alone() {
-    run(async {
-        for (expected, concerns) in [(0, 1), (1, 0)] {
-            let a = builder("a", &shared()).discovery(StaticSeeds(Vec::new())).expect_nodes(expected);
-            let a = a.bind(anywhere()).expect("the node starts");
-            let diary = Diary::new();
-            stand(&a, &diary);
-            diary.has(1).await;
-
-            let health = a.attach().ask("a", &GetHealth {}).await.expect("it answers").reply;
-            let about_it =
-                health.concerns.iter().filter(|concern| concern.text.contains("set `expect_nodes`"));
-            assert_eq!(about_it.count(), concerns, "{health:?}");
-        }
     });
 }

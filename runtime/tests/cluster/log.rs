@@ -157,7 +157,10 @@ fn a_node_that_was_replaced_by_another_start_logs_that() {
 fn the_failure_of_a_unique_process_is_logged_with_its_reason() {
     logged(|log| async move {
         let limits = Limits { lease: Duration::from_millis(100), ..Limits::default() };
-        let a = ClusterNode::builder("a", Runtime::new(), &shared()).limits(limits).bind(anywhere());
+        let a = ClusterNode::builder("a", Runtime::new(), &shared())
+            .limits(limits)
+            .expect_nodes(1)
+            .bind(anywhere());
         let a = a.expect("it starts");
         let body = |_, _| async { ExitReason::custom("the disk is full") };
         a.run_unique("svc/one", Quorum::default(), body).expect("it is a name");

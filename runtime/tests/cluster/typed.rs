@@ -127,10 +127,9 @@ fn a_reporter_is_asked_until_it_is_dropped() {
 fn the_tree_of_a_node_lists_its_unique_processes_while_they_run() {
     run(async {
         let (a, _b) = pair().await;
-        let plain = a.run_unique("svc/plain", Quorum::default(), |_, _| park()).expect("a name");
+        let plain = a.run_unique("svc/plain", Quorum::Of(2), |_, _| park()).expect("a name");
         let spec = SupervisorSpec::new(Strategy::OneForOne);
-        a.run_unique_server::<Supervisor>("svc/tree", Quorum::default(), move |_| spec.clone())
-            .expect("a name");
+        a.run_unique_server::<Supervisor>("svc/tree", Quorum::Of(2), move |_| spec.clone()).expect("a name");
 
         let until_listed = async |ids: &[&str]| loop {
             let page = a

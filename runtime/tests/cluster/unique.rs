@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use regatta::cluster::{Quorum, UniqueChildError};
-use regatta::server::ServerOptions;
+use regatta::cluster::Quorum;
 use regatta::supervisor::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
 use regatta::{
     ClusterNode, Context, ExitReason, Identity, Limits, Next, ProcessHandle, ReplyTo, Runtime, Server,
@@ -65,7 +64,7 @@ impl Board {
 
 fn bind(name: &str, identity: &Identity) -> ClusterNode {
     let limits = Limits { lease: Duration::from_millis(400), ..Limits::default() };
-    let builder = ClusterNode::builder(name, Runtime::new(), identity).limits(limits);
+    let builder = ClusterNode::builder(name, Runtime::new(), identity).limits(limits).expect_nodes(1);
     builder.bind(anywhere()).expect("the node starts")
 }
 
@@ -201,33 +200,18 @@ fn a_unique_server_is_called_by_its_name_and_started_again_when_it_ends() {
 }
 
 #[test]
-fn a_unique_child_runs_only_once_it_holds_its_name() {
+fn a_unique_process_runs_only_once_it_holds_its_name() {
     run(async {
         let node = bind("a", &shared());
         let (tokens, mut started) = tokio::sync::mpsc::unbounded_channel();
         let own = node.clone();
-        let worker = ChildSpec::process("worker", move |_| {
+        let worker = move |_, _| {
             let _ended = tokens.send(own.fencing_token("worker"));
             async {}
-        });
-        let refused =
-            node.run_unique_child("x", Quorum::default(), worker.clone().restart(Restart::Transient));
-        assert_eq!(refused.err(), Some(UniqueChildError::NotPermanent(Restart::Transient)));
-        let custom = ChildSpec::from_fn("x", |ctx| Box::pin(async { Ok(ctx.pid()) }));
-        assert_eq!(
-            node.run_unique_child("x", Quorum::default(), custom).err(),
-            Some(UniqueChildError::CustomStart)
-        );
-
-        node.run_unique_child("worker", Quorum::default(), worker).expect("it is accepted");
+        };
+        node.run_unique("worker", Quorum::default(), worker).expect("it is accepted");
         let (first, second) = (started.recv().await.flatten(), started.recv().await.flatten());
         assert!(first.is_some() && second > first, "{first:?}, then {second:?}");
-
-        let room = ChildSpec::server::<Room>("room", ServerOptions::default(), || 7);
-        node.run_unique_child("room", Quorum::default(), room).expect("it is accepted");
-        node.settled(|node| node.whereis_global("room").is_some()).await;
-        let room = ServerRef::<Room>::global("room").expect("a name");
-        assert_eq!(node.runtime().call(&room, ()).await, Ok((7, 1)));
     });
 }
 

@@ -284,13 +284,16 @@ fn the_voters_decide_whether_an_unreachable_holder_still_has_its_name() {
     );
     assert_eq!(holders(&mesh), [0], "asking does not disturb a holder with a majority");
 
+    // Otherwise `e` would tell `b` of the loss.
+    mesh.cut(1, 4);
+    mesh.cut(4, 1);
     cut_off(&mut mesh, 2);
     cut_off(&mut mesh, 3);
     assert_eq!(owner(&mesh, 1, "leader"), Some(("a".to_owned(), 1)), "`b` cannot hear of the loss");
     assert_eq!(mesh.nodes[0].engine.stats().leases_lost, 1);
-    assert!(confirmed(&mut mesh, 1, 3).expect("four of five are a majority") > first);
+    assert!(confirmed(&mut mesh, 1, 3).expect("three of five are a majority") > first);
     assert!(
-        mesh.run_until(SOON, |mesh| (1..5)
+        mesh.run_until(SOON, |mesh| (1..4)
             .all(|node| owner(mesh, node, "leader") == Some(("b".to_owned(), 3))))
     );
 }

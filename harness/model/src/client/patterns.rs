@@ -39,7 +39,9 @@ impl Player {
                         caller.name = format!("pattern/{op}/{number}/{round}");
                         match patterns::run(pattern, &mut caller).await {
                             Ok(()) => {}
-                            Err(_) if !stage.is_running() => return,
+                            Err(mismatch) if !stage.is_running() && !outlasts_node(pattern, &mismatch) => {
+                                return;
+                            }
                             Err(mismatch) => return stage.record(&finding(op, pattern, &mismatch)),
                         }
                     }
@@ -50,6 +52,11 @@ impl Player {
             });
         }
     }
+}
+
+/// Whether a mismatch counts although the node has begun to leave.
+fn outlasts_node(pattern: Pattern, mismatch: &Mismatch) -> bool {
+    pattern == Pattern::Application && !mismatch.needs_calm
 }
 
 fn finding(op: OpId, pattern: Pattern, mismatch: &Mismatch) -> Record {

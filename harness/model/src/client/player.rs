@@ -63,7 +63,7 @@ impl Player {
                     self.ignores_until = None;
                 }
                 received = self.context.recv(), if ignores_until.is_none() => {
-                    if matches!(received, Received::Exit { from, .. } if from == self.context.runtime().node_pid()) {
+                    if matches!(received, Received::Exit { from, reason: ExitReason::Shutdown } if from == self.context.runtime().node_pid()) {
                         return ExitReason::Shutdown;
                     }
                     payload::record(&self.stage, self.context.pid(), received, false);

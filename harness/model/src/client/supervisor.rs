@@ -107,7 +107,7 @@ impl Supervised {
         };
         sleep(Duration::from_millis(2)).await;
 
-        let states = supervisor.which_children(runtime).await.ok().map(|listed| {
+        let states: Option<Vec<_>> = supervisor.which_children(runtime).await.ok().map(|listed| {
             let state = |child: usize| match listed.iter().find(|info| info.id == child.to_string()) {
                 Some(info) if info.pid().is_some() => ChildState::Running,
                 Some(_) => ChildState::Stopped,
@@ -115,6 +115,12 @@ impl Supervised {
             };
             (0..self.children).map(state).collect()
         });
+        // A supervisor that gives up refuses requests while it still stops its children.
+        if let Some(process) =
+            supervisor.pid().and_then(|pid| runtime.process(pid)).filter(|_| states.is_none())
+        {
+            process.join().await;
+        }
         Answer::Supervised { done, events: std::mem::take(&mut self.log.lock().events), states }
     }
 }

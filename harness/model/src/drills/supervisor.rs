@@ -59,6 +59,8 @@ pub(super) async fn run(mut dice: Dice, context: Context) -> Result<(), Mismatch
     let started = runtime.start::<Supervisor>(spec).await;
     expect("the start fails", started.is_err(), fails)?;
     if let Ok(supervisor) = started {
+        // Otherwise its node would fail when it gives up.
+        context.monitor(supervisor.pid().expect("it was started here"));
         for child in at_first..count {
             let added = supervisor.start_child(&runtime, family.spec(child)).await;
             expect("`start_child`", added.ok().as_slice(), &family.running()[child])?;

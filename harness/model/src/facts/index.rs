@@ -11,7 +11,7 @@ use super::node::{Node, PeerEvent};
 use super::operation::Op;
 use super::process::Process;
 use super::time::{MS, NEVER, Span, TIMER_SLACK, Time, Timeline, shown};
-use crate::trace::{Act, Answer, Entry, Failure, Handling, KIND, OpId, Record, SLOW_MS, Target};
+use crate::trace::{Act, Answer, Entry, Failure, Handling, KIND, Kind, OpId, Record, SLOW_MS, Target};
 
 pub(crate) struct Facts<'a> {
     pub(crate) run: &'a FinishedRun<'a>,
@@ -160,7 +160,17 @@ impl<'a> Facts<'a> {
             process.life.until = dying.min(node.life.until);
             process.busy.clone_from(&node.pauses);
             // A unique process has its name, and gets messages, before its body starts.
-            process.busy.push(Span::new(0, process.life.from));
+            // A child with a name is held until it has won the name. Its first act is a greeting.
+            let named = self.ops.iter().find(|op| {
+                process.kind == Kind::Spawned(op.id)
+                    && matches!(&op.act, Act::Spawn(spawn) if spawn.name.is_some())
+            });
+            let runs_from = named.map_or(process.life.from, |spawn| {
+                let first_act =
+                    self.ops.iter().find(|op| op.by == process.pid).map_or(self.end, |op| op.span.from);
+                if spawn.has_succeeded() { first_act.min(spawn.span.until) } else { first_act }
+            });
+            process.busy.push(Span::new(0, runs_from));
 
             let is_slow = |op: OpId| {
                 self.ops

@@ -4,8 +4,10 @@
 //! it acts in the very poll in which it gets a reply or a `Down`. A check with `expect` must hold under every fault. One with
 //! `expect_if_calm` or `?` is a finding only if the nodes heard each other.
 
+mod application;
 mod names;
 mod spawns;
+mod starts;
 mod supervisors;
 mod worker;
 
@@ -37,6 +39,8 @@ pub(crate) async fn run(pattern: Pattern, caller: &mut Caller) -> Checked {
         Pattern::StandBy => names::stand_by(caller).await,
         Pattern::Contest => names::contest(caller).await,
         Pattern::Spawn => spawns::spawn(caller).await,
+        Pattern::FindOrStart => starts::find_or_start(caller).await,
+        Pattern::Application => application::run(caller).await,
     }
 }
 
@@ -50,6 +54,8 @@ pub(crate) const fn rule(pattern: Pattern) -> &'static str {
         Pattern::StandBy => "the names of a process are free when its `Down` has arrived",
         Pattern::Contest => "of the servers that start under one global name, one runs",
         Pattern::Spawn => "after a remote spawn, the name resolves, and the link and the monitor fire once",
+        Pattern::FindOrStart => "callers that find or start a server all reach the one that has won its name",
+        Pattern::Application => "a tree stops in reverse order, and each server finishes `terminate`",
     }
 }
 

@@ -8,7 +8,7 @@ use regatta::supervisor::{ChildError, SupervisorError};
 use tokio::sync::oneshot;
 
 use super::Caller;
-use super::worker::{FACTORY, Naming, Order, Worker};
+use super::worker::{FACTORY, Naming, Order, SERVER, Worker};
 use crate::checks::{Checked, expect, expect_if_calm};
 
 #[derive(Clone, Copy)]
@@ -22,7 +22,12 @@ enum Successor {
 pub(super) async fn stand_by(caller: &mut Caller) -> Checked {
     let node = caller.node.clone();
     let order = caller.draw_order();
-    let holder = node.spawn_remote(&caller.places[0], FACTORY, order.bytes()).await?;
+    let holder = if order.naming == Naming::Started {
+        let server = node.start_on(&caller.places[0], SERVER, Some(&caller.name), &order).await?;
+        server.pid().expect("a start returns a pid")
+    } else {
+        node.spawn_remote(&caller.places[0], FACTORY, order.bytes()).await?
+    };
     // Otherwise the holder may end before its claim has arrived.
     if caller.dice.happens(0.7) {
         caller.context.call(&ServerRef::<Worker>::from_pid(holder), ()).await?;
@@ -54,7 +59,7 @@ pub(super) async fn contest(caller: &mut Caller) -> Checked {
     let mut supervisors = Vec::new();
     let mut starts = Vec::new();
     for place in &caller.places {
-        let child = caller.node.remote_child("rival", [place], FACTORY, order.bytes());
+        let child = caller.remote_child(std::slice::from_ref(place), &order);
         let supervisor =
             caller.context.start_link::<Supervisor>(SupervisorSpec::new(Strategy::Dynamic)).await?;
         supervisors.push(supervisor.clone());

@@ -8,7 +8,7 @@ use regatta::prelude::*;
 use tokio::time::{Instant, sleep};
 
 use super::Caller;
-use super::worker::{FACTORY, Order, Worker};
+use super::worker::{Order, Worker};
 use crate::checks::{Checked, expect, expect_if_calm};
 
 /// Longer than a run, so that every restart counts.
@@ -64,7 +64,7 @@ pub(super) async fn remote_child(caller: &mut Caller) -> Checked {
     let was_early = Arc::new(AtomicBool::new(false));
     let spec = SupervisorSpec::new(Strategy::RestForOne)
         .intensity(kills, WINDOW)
-        .child(caller.node.remote_child("worker", &caller.places, FACTORY, order.bytes()))
+        .child(caller.remote_child(&caller.places, &order))
         .child(dependant(caller, was_early.clone()));
     let supervisor = start(caller, spec).await?;
 

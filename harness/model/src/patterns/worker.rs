@@ -15,6 +15,8 @@ use super::Caller;
 use crate::checks::panic_as_asked;
 
 pub(super) const FACTORY: &str = "model/worker";
+/// Its server gets the global name of the start.
+pub(super) const SERVER: Factory<Worker, Order> = Factory::new("model/server");
 /// A real node also runs for a while before it has its factories.
 const FACTORY_AFTER: Duration = Duration::from_secs(2);
 
@@ -75,6 +77,12 @@ pub(crate) fn register_factory_later(node: &ClusterNode, notes: Arc<Notes>) {
     let own = node.clone();
     node.runtime().spawn(move |_| async move {
         sleep(FACTORY_AFTER).await;
+        let (node, shared) = (own.clone(), notes.clone());
+        own.offer_server(SERVER, ServerOptions::default(), move |order| Worker {
+            node: node.clone(),
+            notes: shared.clone(),
+            order,
+        });
         own.clone().register_spawnable(FACTORY, move |runtime, order| {
             let order = serde_json::from_slice(&order).expect("only patterns use this factory");
             Worker { node: own.clone(), notes: notes.clone(), order }.spawn(runtime)
@@ -105,6 +113,15 @@ impl Caller {
         } else {
             ChildSpec::server::<Worker>(&self.name, options, move || worker.clone())
         }
+    }
+
+    /// A worker on the first of these nodes that starts it.
+    pub(super) fn remote_child(&self, places: &[String], order: &Order) -> ChildSpec {
+        if order.is_named(Naming::Started) {
+            let child = self.node.remote_server("worker", places, SERVER, Some(&order.name), order);
+            return child.expect("an order is plain data");
+        }
+        self.node.remote_child("worker", places, FACTORY, order.bytes())
     }
 
     pub(super) fn starts(&self) -> Starts {
@@ -148,8 +165,6 @@ impl Worker {
         let options = self.order.options();
         if self.order.is_stillborn {
             runtime.spawn(|_| -> std::future::Ready<()> { panic_as_asked() }).pid()
-        } else if self.order.is_named(Naming::Started) {
-            runtime.spawn_global_server::<Self>(self.order.name.clone(), options, self).pid()
         } else {
             runtime.spawn_server::<Self>(options, self).pid()
         }

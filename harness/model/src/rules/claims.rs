@@ -2,7 +2,7 @@
 
 use regatta::{ExitReason, Pid};
 
-use super::confirmed;
+use super::{confirmed, links};
 use crate::facts::{Facts, NEVER, Op, Process, Span, Time};
 use crate::trace::{Act, Answer, Entry, Kind, Owner, Spawn};
 
@@ -32,9 +32,13 @@ pub(super) fn all<'f>(facts: &'f Facts<'_>) -> Vec<Claim<'f>> {
         Act::Claim { name, .. } | Act::Confirm { name, .. } if !op.was_refused() => {
             Some(claim(facts, op, name, facts.actor(op), op.span))
         }
-        Act::Spawn(Spawn { name: Some(name), .. }) if !op.was_refused() => {
+        Act::Spawn(Spawn { name: Some(name), .. }) => {
             let child = facts.processes.values().find(|it| it.kind == Kind::Spawned(op.id))?;
-            Some(claim(facts, op, name, child, Span::at(child.life.from)))
+            // A child competes for its name while it is held, and runs only once it has won.
+            let won = facts.ops_by(child.pid).next().map(|first| first.span.from);
+            let claim =
+                claim(facts, op, name, child, Span::new(child.life.from, won.unwrap_or(child.life.until)));
+            Some(if won.is_some() { claim } else { Claim { lost: None, lost_to: None, ..claim } })
         }
         _ => None,
     });
@@ -72,7 +76,7 @@ fn claim<'f>(
         .ops_by(pid)
         .all(|op| op.id == made_by.id || !matches!(op.act, Act::Claim { .. } | Act::Confirm { .. }))
         && (made_by.by != pid || !matches!(process.kind, Kind::Spawned(_)));
-    let has_died_of_it = is_only && process.ended_with(&ExitReason::name_lost(), NEVER);
+    let has_died_of_it = is_only && death_by_loss(facts, process).is_some();
     let lost = Some(unlisted).filter(|_| {
         here.just_after(unlisted) < if has_died_of_it { released.min(here.life.until) } else { given_up }
     });
@@ -85,6 +89,15 @@ fn claim<'f>(
         lost_to: successor.filter(|_| lost.is_some()),
         lost,
     }
+}
+
+/// When a process has ended because it has lost a name of its own.
+fn death_by_loss(facts: &Facts<'_>, process: &Process) -> Option<Time> {
+    let (at, _) = process.end.as_ref().filter(|(_, reason)| reason.is_name_lost())?;
+    // A link passes the reason on.
+    let is_loser =
+        |pid| facts.processes.get(&pid).is_some_and(|it| it.ended_with(&ExitReason::name_lost(), *at));
+    links::halves_of(facts, process).iter().all(|half| !is_loser(half.other)).then_some(*at)
 }
 
 /// How many names a process may have lost by `time`, to a rival or with a lease.
@@ -105,7 +118,8 @@ pub(super) fn losses_max(facts: &Facts<'_>, process: &Process, time: Time) -> us
 pub(super) fn lease_losses(facts: &Facts<'_>, process: &Process) -> Vec<Time> {
     let node = facts.node_of(process.pid).pid();
     let is_loss = |entry: &Entry| matches!(entry, Entry::Exit { from, reason } if *from == node && reason.is_name_lost());
-    let told = Vec::from_iter(process.got.iter().filter(|(_, entry)| is_loss(entry)).map(|(at, _)| *at));
+    let trapped = process.got.iter().filter(|(_, entry)| is_loss(entry)).map(|(at, _)| *at);
+    let told = Vec::from_iter(trapped.chain(death_by_loss(facts, process)));
     let has_plain = || all(facts).iter().any(|claim| claim.pid == process.pid && claim.is_plain());
     if told.is_empty() || has_plain() { Vec::new() } else { told }
 }

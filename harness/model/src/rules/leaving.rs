@@ -55,7 +55,7 @@ fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
 /// It stays for the notice, and no longer than it has work.
 fn check_duration(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
     let Act::Leave { timeout_ms: Some(timeout_ms), .. } = leave.act else { return };
-    let is_early = leave.span.length() / MS + 1 < timeout_ms.min(NOTICE / MS);
+    let is_early = leave.span.length() + MS < shortest_notice(facts, leave, timeout_ms);
 
     // These leave work that the trace does not show.
     let lingers = |op: &Op| match op.act {
@@ -84,12 +84,35 @@ fn check_duration(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut 
     }
 }
 
+/// Supervision trees get half of a short time for themselves.
+fn shortest_notice(facts: &Facts<'_>, leave: &Op, timeout_ms: u64) -> Time {
+    let starts_tree = |op: &Op| {
+        matches!(op.act, Act::Drill { .. } | Act::Supervise(_) | Act::Place { .. })
+            && op.by.incarnation() == leave.by.incarnation()
+            && op.span.from <= leave.span.until
+    };
+    let timeout = timeout_ms.saturating_mul(MS);
+    NOTICE.min(if facts.ops.iter().any(starts_tree) || may_hand_over(facts, leave) {
+        timeout / 2
+    } else {
+        timeout
+    })
+}
+
+/// Whether the node may run a global server or another node's child. A pattern can start those on any node.
+fn may_hand_over(facts: &Facts<'_>, leave: &Op) -> bool {
+    let mut processes = facts.processes.values().filter(|it| it.pid.incarnation() == leave.by.incarnation());
+    processes.any(|it| matches!(it.kind, Kind::Placed(_)))
+        || facts.ops.iter().any(|op| matches!(op.act, Act::Combine(_)) && op.span.from <= leave.span.until)
+}
+
 fn check_refusals(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
     let Act::Leave { timeout_ms: Some(timeout_ms), .. } = leave.act else { return };
     let noticed = leave.span.from + NOTICE.min(timeout_ms.saturating_mul(MS));
     let processes = || facts.processes.values().filter(|it| it.pid.incarnation() == node.id);
     // It takes calls until these have ended.
-    let has_unique = processes().any(|it| matches!(it.kind, Kind::Unique { .. }));
+    let hands_over =
+        processes().any(|it| matches!(it.kind, Kind::Unique { .. })) || may_hand_over(facts, leave);
 
     for op in
         facts.ops.iter().filter(|op| op.by.incarnation() != node.id && op.span.from > leave.span.from + MS)
@@ -97,11 +120,13 @@ fn check_refusals(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut 
         let server = processes().find(|it| it.kind == Kind::Server && Some(it.pid) == op.other());
         let is_wrong = match (&op.act, server) {
             (Act::Spawn(_), _) => processes().any(|it| it.kind == Kind::Spawned(op.id)),
-            (Act::Call { .. }, Some(server)) if op.span.until + MS < noticed => {
+            (Act::Call { .. }, Some(server))
+                if op.span.until + MS < leave.span.from + shortest_notice(facts, leave, timeout_ms) =>
+            {
                 server.end.is_none() && op.failure() == Some(&Failure::NoProc)
             }
             (Act::Call { .. }, Some(server)) => {
-                op.span.from > noticed + TIMER_SLACK && !has_unique && server.got_message(op.id).is_some()
+                op.span.from > noticed + TIMER_SLACK && !hands_over && server.got_message(op.id).is_some()
             }
             _ => false,
         };

@@ -7,7 +7,7 @@ use regatta_harness::scenario::model::NodeFault;
 
 use super::claims::{self, Claim};
 use super::{Rule, Verdict, ends};
-use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, shown};
+use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
 use crate::trace::{Act, Change, Failure, Kind};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -24,7 +24,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         check_loss(facts, &claims, claim, verdict);
         check_loser(facts, claim, verdict);
     }
-    check_refusals(facts, verdict);
+    check_refusals(facts, &claims, verdict);
 }
 
 fn check_local(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -71,7 +71,7 @@ fn check_twins(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
 }
 
 /// What a node lists was registered, is not known to be withdrawn, and is not on a node that is gone.
-fn check_listed(facts: &Facts<'_>, claims: &[Claim<'_>], node: &Node<'_>, verdict: &mut Verdict) {
+fn check_listed<'a>(facts: &Facts<'a>, claims: &[Claim<'_>], node: &Node<'a>, verdict: &mut Verdict) {
     for (span, names) in node.names.during(node.life) {
         for (name, owner) in names {
             let (Some(process), Some(source)) =
@@ -99,8 +99,45 @@ fn check_listed(facts: &Facts<'_>, claims: &[Claim<'_>], node: &Node<'_>, verdic
                     format!("at {}, {node} listed `{name}` for {process}", shown(stale.from)),
                 );
             }
+            if let Some((witness, at)) = unheeded_witness(facts, node, source, withdrawn, span) {
+                verdict.broken(
+                    Rule::NameIsGivenUp,
+                    format!(
+                        "at {}, {node} listed `{name}` for {process}, although {witness} knew better",
+                        shown(at)
+                    ),
+                );
+            }
         }
     }
+}
+
+/// A third node that must have told `node` of a withdrawal by the unreachable `source` within `listed`, and by when.
+fn unheeded_witness<'f, 'a>(
+    facts: &'f Facts<'a>,
+    node: &Node<'a>,
+    source: &Node<'a>,
+    withdrawn: Time,
+    listed: Span,
+) -> Option<(&'f Node<'a>, Time)> {
+    /// Each heartbeat asks one witness.
+    const ALL_ASKED: Time = 3 * SECOND;
+
+    let verdicts = node.verdicts(source.id);
+    let cuts = verdicts.during(listed).filter(|(_, change)| **change == Change::Unreachable);
+    for (cut, _) in cuts {
+        for witness in facts.nodes.iter().filter(|it| it.id != node.id && it.id != source.id && it.is_full())
+        {
+            let known = facts.informed(witness, source, Span::new(withdrawn, NEVER));
+            for told in known.into_iter().flat_map(|span| facts.informed(node, witness, span.within(cut))) {
+                let answered = facts.answer(node, witness, node.after(told.from, ALL_ASKED));
+                if node.lasts(Span::new(answered, told.until)) {
+                    return Some((witness, answered));
+                }
+            }
+        }
+    }
+    None
 }
 
 fn check_known(facts: &Facts<'_>, claim: &Claim<'_>, node: &Node<'_>, verdict: &mut Verdict) {
@@ -207,7 +244,7 @@ fn is_earlier(facts: &Facts<'_>, claims: &[Claim<'_>], one: &Claim<'_>, other: &
 }
 
 /// `register_global` fails exactly if its node knows of a process with the name.
-fn check_refusals(facts: &Facts<'_>, verdict: &mut Verdict) {
+fn check_refusals(facts: &Facts<'_>, claims: &[Claim<'_>], verdict: &mut Verdict) {
     for op in &facts.ops {
         let Act::Claim { name, .. } = &op.act else { continue };
         let here = facts.node_of(op.by);
@@ -221,8 +258,15 @@ fn check_refusals(facts: &Facts<'_>, verdict: &mut Verdict) {
                 && other.by.incarnation() == here.id
                 && other.act != op.act
         });
+        // The name of a spawn is taken, and has no owner yet, until the node has heard how the child's contest has ended.
+        let is_competed_for = claims.iter().any(|it| {
+            let decided = facts.arrival(facts.node_of(it.pid), here, it.held.from.min(facts.end));
+            matches!(it.made_by.act, Act::Spawn(_))
+                && it.name == name
+                && Span::new(it.possible.from, decided).overlaps(around)
+        });
         let is_wrong = match op.failure() {
-            Some(Failure::Taken) => owners.iter().all(Option::is_none),
+            Some(Failure::Taken) => owners.iter().all(Option::is_none) && !is_competed_for,
             None => {
                 owners.iter().all(|owner| owner.is_some_and(|owner| owner != op.by) && *owner == owners[0])
             }

@@ -69,6 +69,7 @@ rules! {
 
     LocalName = "a local name belongs to one live process",
     NameHasOwner = "a node lists a global name only while it is registered",
+    NameIsGivenUp = "a node stops listing a name once a connected node knows that it was given up",
     NameIsKnown = "connected nodes learn of a global name",
     Twin = "a global name is a local name on the node of its process, and nowhere else",
     NameStays = "a registration lasts until it is given up or loses",

@@ -71,7 +71,9 @@ fn check_end(facts: &Facts<'_>, op: &Op, spawn: &Spawn, child: &Process, verdict
         .filter(|_| spawn.link && !has_linked)
         .map(|at| facts.answer(there, here, born.max(at)))
         .filter(|told| facts.is_steady(here, there, Span::new(born, *told)));
-    let due = if op.was_refused() { Some(born) } else { told };
+    // A child with a name is held until its contest is decided, which is before the refusal.
+    let refused = if spawn.name.is_some() { op.span.until } else { born };
+    let due = if op.was_refused() { Some(refused) } else { told };
     let cut_off = there
         .connection_during(here.id, Span::at(born))
         .filter(|_| spawn.bound)

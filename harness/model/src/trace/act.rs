@@ -358,7 +358,7 @@ words! {
     Strategy { OneForOne, OneForAll, RestForOne }
     Restart { Permanent, Transient, Temporary }
     Drill { Mailbox, Timers, Server, Supervisor, Groups }
-    Pattern { Restart, StandBy, Spawn, RemoteChild, Contest }
+    Pattern { Restart, StandBy, Spawn, RemoteChild, Contest, FindOrStart, Application }
 }
 
 impl Ending {

@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_millis(10);
 pub(super) async fn unique(mut inbox: Inbox, setup: Setup) {
     let name = setup.text("name").unwrap_or(&setup.label).to_owned();
     // Linked, the candidate ends with this process.
-    let _candidate = setup.cluster_node().map(|node| {
+    if let Some(node) = setup.cluster_node() {
         let label = format!("unique/{name}");
         let candidate = node.run_unique(name, Quorum::default(), move |mut context, _| {
             context.set_label(&label);
@@ -28,8 +28,8 @@ pub(super) async fn unique(mut inbox: Inbox, setup: Setup) {
                 }
             }
         });
-        candidate.map(|candidate| inbox.context.link(candidate.pid()))
-    });
+        inbox.context.link(candidate.unwrap_or_else(|error| panic!("{error}")).pid());
+    }
     while inbox.next().await.is_some() {}
 }
 

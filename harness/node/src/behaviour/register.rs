@@ -65,15 +65,14 @@ pub(super) async fn register(mut inbox: Inbox, setup: Setup) {
     let Some(name) = setup.text("name").map(str::to_owned) else {
         return Primary::new(inbox, &setup, 0).run().await;
     };
-    let node = setup.cluster_node();
     // Linked, the candidate ends with this process.
-    let _candidate = node.map(|node| {
+    if let Some(node) = setup.cluster_node() {
         // The primary takes over the label.
         let candidate = node.run_unique(name, Quorum::default(), move |context, token| {
             Primary::new(Inbox::new(context, &setup), &setup, token.raw()).run()
         });
-        candidate.map(|candidate| inbox.context.link(candidate.pid()))
-    });
+        inbox.context.link(candidate.unwrap_or_else(|error| panic!("{error}")).pid());
+    }
     while inbox.next().await.is_some() {}
 }
 

@@ -167,7 +167,9 @@ fn of_loads(kind: Kind) -> Proof {
             "errors" => "loads.good.errors == 0 && loads.bad.errors > 0".to_owned(),
             "requests" | "replies" | "in_flight" | "rate" => format!("loads.good.{field} > 0"),
             // On a quiet machine, so short a load may have none.
-            "context_switches_per_message" => format!("loads.good.{field} >= 0"),
+            "context_switches_per_message" => {
+                format!("loads.good.{field} == null || loads.good.{field} >= 0")
+            }
             // The server takes 2 ms.
             time if time.ends_with("_us") => format!("loads.good.{time} >= 2000"),
             _ => format!("loads.good.{field} != 0"),

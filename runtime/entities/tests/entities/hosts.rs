@@ -97,8 +97,11 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
 fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_no_call_goes_to_the_other_store() {
     run(async {
         let identity = identity();
-        let bind =
-            |name| ClusterNode::bind(name, regatta::Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+        let bind = |name| {
+            ClusterNode::builder(name, regatta::Runtime::new(), &identity)
+                .expect_nodes(1)
+                .bind(([127, 0, 0, 1], 0).into())
+        };
         let nodes = ["a", "b"].map(|name| bind(name).expect("it starts"));
         let other = Arc::<Simulated>::default();
         other.set_id(StoreId(1));
@@ -128,7 +131,9 @@ fn a_caller_that_hosts_nothing_stays_with_the_store_that_it_has_used() {
     run(async {
         let identity = identity();
         let bind = |name| {
-            ClusterNode::bind(name, regatta::Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity)
+            ClusterNode::builder(name, regatta::Runtime::new(), &identity)
+                .expect_nodes(1)
+                .bind(([127, 0, 0, 1], 0).into())
                 .expect("it starts")
         };
         let [live, test] = ["live", "test"].map(bind);
@@ -185,5 +190,15 @@ fn the_metrics_of_a_node_are_those_of_the_manual() {
             served.map(|(name, about)| format!("| `regatta_entities_{name}` | {about} |")).collect();
         let manual = include_str!("../../../../docs/ENTITIES.md").lines();
         assert_eq!(manual.filter(|line| line.starts_with("| `regatta_entities_")).collect::<Vec<_>>(), rows);
+    });
+}
+
+#[test]
+fn a_node_that_does_not_know_the_size_of_its_cluster_does_not_host() {
+    run(async {
+        let identity = regatta::Identity::generate().expect("an identity");
+        let node = ClusterNode::bind("a", regatta::Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+        let hosted = builder(&Arc::default()).host(&node.expect("it starts")).await;
+        assert!(matches!(hosted, Err(HostError::UnknownSize)));
     });
 }

@@ -128,9 +128,11 @@ impl Request {
             | ControlBody::Welcome(_)
             | ControlBody::Confirm(_)
             | ControlBody::Widened(_) => Self::Hello,
-            ControlBody::Names(_) => Self::Names,
+            ControlBody::Names(_) | ControlBody::NamesGivenUp(_) => Self::Names,
             ControlBody::Members(_) => Self::Members,
-            ControlBody::NamesRequest(_) | ControlBody::NamesExchange(_) => Self::NamesRequest,
+            ControlBody::NamesRequest(_) | ControlBody::NamesExchange(_) | ControlBody::NamesInDoubt(_) => {
+                Self::NamesRequest
+            }
             ControlBody::Connections(_) => Self::Connections,
             ControlBody::Ballots(_) => Self::Ballots,
             ControlBody::Votes(_) => Self::Votes,

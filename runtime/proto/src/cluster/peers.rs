@@ -15,7 +15,7 @@
 //! A restarted node, proven by its certificate and a higher incarnation, replaces its earlier incarnation. Any other
 //! start replaces a connected one only if that no longer answers, which the engine finds out (`engine::contest`).
 //!
-//! **A live connection is never replaced by an unproven newcomer.**
+//! **A connection that answers is never replaced by an unproven newcomer.**
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -165,6 +165,7 @@ mod tests {
             has_roster: false,
             hidden: false,
             sparse: false,
+            addr: None,
         }
     }
 

@@ -4,9 +4,12 @@
 //! there is no such name, and the hello's name is accepted. A client's name follows from its incarnation, so any
 //! certificate of the cluster will do.
 
+use std::net::SocketAddr;
+
 use crate::access::Principal;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::id::{ClusterName, Incarnation, LABEL_BYTES_MAX, NodeId, NodeName};
+use crate::wire::address;
 use crate::wire::control::Hello;
 use crate::wire::features::Features;
 
@@ -35,6 +38,8 @@ pub struct VerifiedPeer {
     pub(crate) hidden: bool,
     /// Whether its hello says that it does not connect to all members.
     pub(crate) sparse: bool,
+    /// The address that its hello announces.
+    pub(crate) addr: Option<SocketAddr>,
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
@@ -108,6 +113,7 @@ pub fn verify(
         has_roster: hello.has_roster,
         hidden: hello.hidden,
         sparse: hello.sparse,
+        addr: address::read(&hello.addr),
     })
 }
 
@@ -140,6 +146,7 @@ mod tests {
             has_roster: false,
             hidden: false,
             sparse: false,
+            addr: Vec::new(),
         }
     }
 

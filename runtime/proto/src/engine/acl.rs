@@ -80,6 +80,11 @@ impl Engine {
         let mut authorizer = Authorizer { now, node: &mut self.access, peer: &mut connection.access };
         match &mut body {
             ControlBody::Names(names) => self.screen_names(now, connection, names, host),
+            ControlBody::NamesGivenUp(answer) => {
+                answer
+                    .claims
+                    .retain(|claim| check_claim(&mut authorizer, request, &claim.name, true, host).is_ok());
+            }
             ControlBody::Ballots(ballots) => {
                 let peer = &connection.peer.as_ref()?.id;
                 ballots.ballots.retain(|ballot| {

@@ -4,6 +4,9 @@
 //! of a clock that may have been set back, so a lower one may be the later start. A start with a certificate and a
 //! higher incarnation always takes over. For any other, this node pings the connected one, and the opening waits: if
 //! that answers, the new one is refused; if its connection ends, the new one takes over.
+//!
+//! Over UDP, the ping reaches a new start on the same address, whose stateless reset ends the connection. A TCP stream does not
+//! lead there. So a start that announces the address of the connected one takes over once the answer is overdue.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +15,13 @@ use super::heartbeats::update_last_heard;
 use super::state::Engine;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::host::Host;
+use crate::route::PathKind;
 use crate::wire::control::{ControlBody, Welcome};
 
 /// How long the connected start has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// What an answer may take beyond its round trips. TCP repeats a lost segment after 200 ms.
+const ANSWER_DELAY: Duration = Duration::from_millis(300);
 /// Time between two looks for its answer.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -53,7 +59,16 @@ impl Engine {
             let detail = format!("another node called \"{name}\" is connected and answers");
             return Err(CloseReason::new(CloseCode::IdentityMismatch, detail).into());
         }
-        if now.saturating_duration_since(since) < ANSWER_TIMEOUT {
+        let has_its_address = rival.route.kind() == PathKind::Tcp
+            && from.addr.is_some()
+            && rival.peer.as_ref().is_some_and(|peer| peer.addr == from.addr)
+            && rival.route.peer().ip() == connection.route.peer().ip();
+        let timeout = if has_its_address {
+            ANSWER_TIMEOUT.min(ANSWER_DELAY + 3 * rival.quic.rtt())
+        } else {
+            ANSWER_TIMEOUT
+        };
+        if now.saturating_duration_since(since) < timeout {
             if since == now {
                 rival.quic.ping();
                 self.mark_dirty(index);
@@ -63,7 +78,7 @@ impl Engine {
                 Some(Contest { awaits: Awaited::Rival, since, check_at, message: Some(message) });
             return Ok(None);
         }
-        if !from.certified {
+        if !from.certified && !has_its_address {
             let detail =
                 format!("another node called \"{name}\" was connected a moment ago; try again later");
             return Err(CloseReason::new(CloseCode::IdentityMismatch, detail).into());

@@ -66,6 +66,7 @@ impl Engine {
             self.members.note_reachable(now, || self.topology.compute().members);
             self.note_returns(now, host);
             self.send_heartbeats(now, due);
+            self.ask_witnesses(now, host);
         }
         self.check_peers(now, host);
         self.send_connections(now, host);

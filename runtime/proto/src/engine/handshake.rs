@@ -15,7 +15,8 @@ use crate::connection::handshake::{self, PROTOCOL_VERSION, VerifiedPeer};
 use crate::host::{Event, Host};
 use crate::id::NodeId;
 use crate::limits::{BIDI_STREAMS, CONTROL_FRAME_BYTES_MAX, LANES, UNI_STREAMS};
-use crate::route::PathKind;
+use crate::route::{PathKind, TcpMode};
+use crate::wire::address;
 use crate::wire::codec::Deframer;
 use crate::wire::control::{Confirm, Control, ControlBody, Hello, Welcome};
 
@@ -159,6 +160,14 @@ impl Engine {
             }
             (_, Phase::Live, ControlBody::NamesExchange(exchange)) => {
                 self.handle_names_exchange(now, connection, exchange, host);
+                Ok(())
+            }
+            (_, Phase::Live, ControlBody::NamesInDoubt(question)) => match self.names.answer(question) {
+                Some(answer) => Ok(connection.send_control(ControlBody::NamesGivenUp(answer))?),
+                None => Ok(()),
+            },
+            (_, Phase::Live, ControlBody::NamesGivenUp(answer)) => {
+                self.handle_names_given_up(connection, answer, host);
                 Ok(())
             }
             (_, Phase::Live, ControlBody::Members(members)) => {
@@ -378,6 +387,7 @@ impl Engine {
     }
 
     fn hello(&self) -> Hello {
+        let addr = self.members.config().addrs.first().filter(|_| self.tcp != TcpMode::Off);
         Hello {
             version_min: PROTOCOL_VERSION,
             version_max: PROTOCOL_VERSION,
@@ -391,6 +401,7 @@ impl Engine {
             has_roster: self.claimant.has_roster(),
             hidden: self.members.config().hidden,
             sparse: !self.members.config().connect_all,
+            addr: addr.map(address::bytes).unwrap_or_default(),
         }
     }
 }

@@ -46,6 +46,7 @@ mod state;
 mod tcp;
 mod tcp_watch;
 mod windows;
+mod witnesses;
 
 pub use self::config::{ClientTls, ConnectionInfo, Credentials, EngineConfig, NodeStats};
 pub use self::confirmed::{ConfirmRequest, Voters};

@@ -73,6 +73,8 @@ pub struct Engine {
     /// When to announce name changes, and the earliest time of the next announcement after that.
     pub(super) names_due: Option<Instant>,
     pub(super) names_again: Option<Instant>,
+    /// How often this node has looked for witnesses to ask.
+    pub(super) witness_round: usize,
     /// The claimant's half of confirmed names; `voter` is the other.
     pub(super) claimant: Claimant,
     pub(super) voter: Voter,
@@ -165,6 +167,7 @@ impl Engine {
             connections_due: None,
             names: Names::new(id.clone(), limits.names_per_peer_max),
             names_due: None,
+            witness_round: 0,
             names_again: None,
             claimant: Claimant::new(limits.lease, id.seed()),
             voter: Voter::new(limits.lease, limits.confirmed_names_max),

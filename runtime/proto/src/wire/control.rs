@@ -59,6 +59,9 @@ pub struct Hello {
     /// The same for [`Member::sparse`].
     #[prost(bool, tag = "12")]
     pub sparse: bool,
+    /// The first of [`Member::addrs`], if the node uses TCP. It shows that a new start has taken the place of a silent one.
+    #[prost(bytes = "vec", tag = "13")]
+    pub addr: Vec<u8>,
 }
 
 /// The acceptor's reply to a hello.
@@ -202,6 +205,20 @@ pub struct NamesExchange {
     /// How many of the receiver's questions the sender has answered.
     #[prost(uint64, tag = "2")]
     pub answered: u64,
+}
+
+/// Global names of a third node, which the asker cannot reach.
+#[derive(Clone, PartialEq, Message)]
+pub struct NamesOfNode {
+    /// The incarnation of that node.
+    #[prost(fixed64, tag = "1")]
+    pub incarnation: u64,
+    /// The latest version of its names that the asker has heard of.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Its claims, each with only its name and serial.
+    #[prost(message, repeated, tag = "3")]
+    pub claims: Vec<Claim>,
 }
 
 /// Requests a vote for a name.
@@ -387,7 +404,7 @@ pub struct Connections {
 #[derive(Clone, PartialEq, Message)]
 pub struct Control {
     /// The content; `None` if its kind is unknown.
-    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 16, 17")]
     pub body: Option<ControlBody>,
     /// Whether a peer that does not know this kind must close the connection.
     #[prost(bool, tag = "15")]
@@ -433,6 +450,12 @@ pub enum ControlBody {
     /// The sender's larger windows.
     #[prost(message, tag = "13")]
     Widened(Widened),
+    /// Asks which of these claims their node has withdrawn.
+    #[prost(message, tag = "16")]
+    NamesInDoubt(NamesOfNode),
+    /// The answer to that.
+    #[prost(message, tag = "17")]
+    NamesGivenUp(NamesOfNode),
 }
 
 /// Appends a message with its length in front.
@@ -463,6 +486,7 @@ mod tests {
             has_roster: false,
             hidden: false,
             sparse: false,
+            addr: Vec::new(),
         };
         let control = Control { body: Some(ControlBody::Hello(hello)), required: true };
         let mut out = BytesMut::new();

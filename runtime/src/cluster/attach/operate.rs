@@ -22,6 +22,7 @@ use crate::cluster::core::Core;
 use crate::cluster::node::ClusterNode;
 use crate::cluster::spawn::Made;
 use crate::cluster::state::attach::Asker;
+use crate::cluster::state::factories::ServerOrder;
 
 /// How long an answer waits for a process: less than its client waits by default.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -159,8 +160,9 @@ impl Core {
         if request.dry_run {
             return Ok(ready(&Operated::default()));
         }
-        let Made { pid: child, is_new, .. } =
-            self.call_factory(factory, request.payload).map_err(|error| error.to_string())?;
+        let Made { pid: child, is_new, .. } = self
+            .call_factory(factory, ServerOrder::Spawn { json: &request.payload })
+            .map_err(|error| error.to_string())?;
         let named = name.map_or(Ok(()), |name| self.register_global(name, child, GlobalUse::Registered));
         if named.is_err() && is_new {
             self.runtime.kill(child);

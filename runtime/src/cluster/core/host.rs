@@ -131,11 +131,8 @@ impl Host for NodeHost<'_> {
         spawner: Principal,
         start: ChildStart,
     ) {
-        self.spawn(
-            connection,
-            spawner,
-            SpawnOrder { caller, request, is_supervised: true, start: Some(start) },
-        );
+        let is_supervised = request.link;
+        self.spawn(connection, spawner, SpawnOrder { caller, request, is_supervised, start: Some(start) });
     }
 
     fn wall_ms(&self) -> u64 {

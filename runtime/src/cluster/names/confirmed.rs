@@ -3,7 +3,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use regatta_proto::engine::ConfirmRequest;
@@ -15,8 +14,8 @@ use tokio::sync::oneshot;
 use crate::actor::RegisterError;
 use crate::actor::registry::GlobalUse;
 use crate::cluster::core::Core;
+use crate::cluster::error::UNKNOWN_SIZE;
 use crate::cluster::node::ClusterNode;
-use crate::cluster::state::concerns::Concern;
 
 /// Options of [`ClusterNode::register_global_confirmed`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -53,6 +52,9 @@ pub enum ConfirmNameError {
         /// How many are required.
         needed: usize,
     },
+    /// The node does not [know the size of its cluster](ClusterNode::knows_cluster_size).
+    #[error("{UNKNOWN_SIZE}")]
+    UnknownSize,
     /// This node already has as many global names and group memberships as other nodes accept from one node.
     #[error(
         "this node already has {max} global names and group memberships, the most that other nodes accept"
@@ -175,6 +177,13 @@ impl ClusterNode {
         self.core().register_confirmed(Name::new(name.into())?, pid, options, Tenure::Fenced).await
     }
 
+    /// Whether the node has a [roster](crate::cluster::Roster) or [`expect_nodes`](crate::cluster::ClusterNodeBuilder::expect_nodes).
+    /// Without both, it refuses confirmed names and unique processes, unless they give a size with [`Quorum::Of`].
+    #[must_use]
+    pub fn knows_cluster_size(&self) -> bool {
+        self.core().knows_voters(Quorum::Majority)
+    }
+
     /// The fencing token of a global name's holder, as this node sees it. `None` if no process holds the
     /// name, or if it was registered without confirmation.
     #[must_use]
@@ -203,6 +212,9 @@ impl Core {
         tenure: Tenure,
     ) -> Result<FencingToken, ConfirmNameError> {
         let ConfirmName { quorum, deadline } = options;
+        if !self.knows_voters(quorum) {
+            return Err(ConfirmNameError::UnknownSize);
+        }
         // Tracked first: from now on, names are withdrawn when the process ends.
         if pid.incarnation() != self.id.incarnation || !self.runtime.track(pid) {
             return Err(ConfirmNameError::NoProc);
@@ -243,25 +255,14 @@ impl Core {
         let outcome = outcome.await.unwrap_or(Err(regatta_proto::registry::ConfirmError::Shutdown));
         let token = outcome.inspect_err(|_| self.runtime.note_refused_name(pid))?;
         attempt.confirmed = true;
-        if quorum == Quorum::Majority {
-            self.warn_if_alone(&name);
-        }
         Ok(token)
     }
 
-    /// A node that looks for others and has confirmed a name alone may be one of several that have done so.
-    fn warn_if_alone(&self, name: &Name) {
-        if !self.life.has_discovery.load(Ordering::Relaxed) || self.standing.get().is_some() {
-            return;
-        }
-
-        let voters = self.read_engine(|engine| engine.voters(self.runtime.clock().now()));
-        if voters.expected.is_none() && voters.known == 1 {
-            let text = format!(
-                "confirmed the name `{name}` alone, as the nodes that it had not found may have done too; set `expect_nodes`"
-            );
-            self.concerns.raise(Concern::ConfirmedAlone, text);
-        }
+    /// Otherwise nodes that start before they find each other would each be a majority of one.
+    pub(super) fn knows_voters(&self, quorum: Quorum) -> bool {
+        let is_expected =
+            || self.read_engine(|engine| engine.voters(self.runtime.clock().now()).expected.is_some());
+        matches!(quorum, Quorum::Of(1..)) || self.standing.get().is_some() || is_expected()
     }
 
     fn confirm(&self, request: ConfirmRequest, tenure: Tenure) {

@@ -25,6 +25,15 @@ impl Core {
         peers
     }
 
+    /// Waits until this node has heard what the node of `holder` knows of the name. A reply can overtake the announcement of
+    /// the name, and its withdrawal by an earlier holder.
+    pub(crate) async fn learn_holder(&self, name: &str, holder: Pid, timeout: Duration) {
+        let known = self.owner(name).map(|owner| owner.pid);
+        if known != Some(holder) {
+            self.exchange_names(&self.peers_of(known.into_iter().chain([holder])), timeout).await;
+        }
+    }
+
     /// Begins the exchanges at once. The future ends when each peer has answered or is disconnected, or after `timeout`.
     /// It does not wait for a peer of a release without exchanges. Returns the peers that have answered.
     pub(crate) fn exchange_names(

@@ -133,7 +133,7 @@ impl Core {
             self.withdraw_if_ended(now, engine, &name, host);
             let claimed = if engine.leader(name.as_str()).is_some_and(|leader| leader.pid == pid) {
                 Ok(())
-            } else if usage == GlobalUse::Competing {
+            } else if usage == GlobalUse::Competing && !planted!(ResolvesBeforeWon) {
                 engine.compete(now, name.clone(), pid.serial(), host)
             } else {
                 engine.register(now, name.clone(), pid.serial(), host)

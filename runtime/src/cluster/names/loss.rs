@@ -38,6 +38,8 @@ impl Core {
             process.kill();
         } else {
             self.runtime.ask_to_end(&process, ExitReason::name_lost());
+            // A suspended process would never read the request.
+            self.runtime.resume(loss.pid);
         }
         true
     }

@@ -1,4 +1,4 @@
-//! The global name of a server that is started under it.
+//! The global name of a server that is started under it, or of the child of a remote spawn.
 //!
 //! The server first only competes for the name, and its node exchanges names with all connected nodes. A rival has either claimed
 //! the name before its node answered, and then both nodes know which claim wins, or its node refuses the name from then on. Only the
@@ -26,7 +26,8 @@ pub(crate) fn register_server(node: Weak<Core>, name: Name, server: Pid) -> Hold
             ));
         }
 
-        let holder = core.compete_for(&name, server).await;
+        let holder =
+            core.compete_for(&name, server, GlobalUse::Essential, || core.awaited.call_timeout).await;
         if core.is_leaving() {
             return Err(ExitReason::Shutdown);
         }
@@ -35,38 +36,43 @@ pub(crate) fn register_server(node: Weak<Core>, name: Name, server: Pid) -> Hold
 }
 
 impl Core {
-    /// Returns the process that has the name in the end.
-    async fn compete_for(&self, name: &Name, server: Pid) -> Result<Pid, RegisterGlobalError> {
+    /// Returns the process that has the name in the end. `timeout` says how long the next wait for a node may take.
+    pub(crate) async fn compete_for(
+        &self,
+        name: &Name,
+        server: Pid,
+        usage: GlobalUse,
+        timeout: impl Fn() -> Duration,
+    ) -> Result<Pid, RegisterGlobalError> {
         if let Some(winner) = self.runtime.global_server(name.as_str()) {
             return Ok(winner);
         }
 
-        let timeout = self.awaited.call_timeout;
         // The starter may know of an end of which this node has not heard yet.
         if let Some(leader) = self.read_engine(|engine| engine.leader(name.as_str())) {
-            self.exchange_names(&self.peers_of([leader.pid]), timeout).await;
+            self.exchange_names(&self.peers_of([leader.pid]), timeout()).await;
         }
 
         // Only a rival that leads and then ends causes another round.
         loop {
-            let timeout = match self.register_global(name.clone(), server, GlobalUse::Competing) {
-                Ok(()) => timeout,
+            let wait = match self.register_global(name.clone(), server, GlobalUse::Competing) {
+                Ok(()) => timeout(),
                 // The holder may itself be about to lose, and the starter will want to call the winner.
-                Err(RegisterGlobalError::Taken { .. }) => timeout.min(REFRESH_MAX),
+                Err(RegisterGlobalError::Taken { .. }) => timeout().min(REFRESH_MAX),
                 Err(error) => return Err(error),
             };
             let mut nodes = self.peers.all();
             nodes.retain(|outbox| !outbox.peer.is_client());
-            let answered = self.exchange_names(&nodes, timeout).await;
+            let answered = self.exchange_names(&nodes, wait).await;
 
-            let holder = match self.settle(name, server) {
+            let holder = match self.settle(name, server, usage) {
                 Contest::Won => {
                     // A silent node must not hold the start up twice.
-                    self.exchange_names(&answered, timeout).await;
+                    self.exchange_names(&answered, timeout()).await;
                     Some(server)
                 }
                 Contest::Taken(holder) => Some(holder),
-                Contest::LedBy(rival) => self.await_win(name, rival).await,
+                Contest::LedBy(rival) => self.await_win(name, rival, timeout()).await,
                 Contest::Open => None,
             };
             if let Some(holder) = holder {
@@ -76,15 +82,14 @@ impl Core {
     }
 
     /// Makes `server` the owner if its claim has lasted. From then on, it stops if it loses the name.
-    fn settle(&self, name: &Name, server: Pid) -> Contest {
+    fn settle(&self, name: &Name, server: Pid, usage: GlobalUse) -> Contest {
         // Under the engine's lock, so that no loss falls between the look and the mark.
         self.with_engine(|now, engine, host| {
             let is_alive = |pid: &Pid| !self.runtime.has_ended_here(*pid);
             let leader = engine.leader(name.as_str()).map(|leader| leader.pid).filter(is_alive);
             if leader == Some(server) {
                 engine.win(now, name, server.serial(), host);
-                let _has_it_already =
-                    self.runtime.add_global_name(name.clone(), server, GlobalUse::Essential);
+                let _has_it_already = self.runtime.add_global_name(name.clone(), server, usage);
                 return Contest::Won;
             }
             if let Some(rival) = leader.filter(|_| engine.owner(name.as_str()).is_none()) {
@@ -100,9 +105,9 @@ impl Core {
 
     /// Returns the rival once the name resolves to it here, so that the starter can call it at once. Returns `None` if it no longer
     /// leads.
-    async fn await_win(&self, name: &Name, rival: Pid) -> Option<Pid> {
+    async fn await_win(&self, name: &Name, rival: Pid, timeout: Duration) -> Option<Pid> {
         // The rival waits that long for a node that does not answer.
-        let until = self.runtime.clock().now() + self.awaited.call_timeout + REFRESH_MAX;
+        let until = self.runtime.clock().now() + timeout + timeout.min(REFRESH_MAX);
         let mut changes = self.changes.subscribe();
         loop {
             let (leader, is_won) = self
@@ -120,7 +125,7 @@ impl Core {
             tokio::select! {
                 biased;
                 _ = changes.changed() => {}
-                () = self.sleep_until(now + LOOK_AGAIN) => {}
+                () = self.sleep_until(until.min(now + LOOK_AGAIN)) => {}
             }
         }
     }

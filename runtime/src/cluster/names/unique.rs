@@ -3,17 +3,16 @@
 
 use std::sync::Arc;
 
-use regatta_proto::id::{Name, ParseIdError};
+use regatta_proto::id::Name;
 use regatta_proto::reason::ExitReason;
 
 use super::candidate::{Candidate, Start};
 use super::confirmed::{FencingToken, Quorum};
 use crate::actor::{Context, IntoExitReason, ProcessHandle};
-use crate::cluster::error::UniqueChildError;
+use crate::cluster::error::UniqueError;
 use crate::cluster::node::ClusterNode;
 use crate::cluster::state::standing::Duty;
-use crate::server::{Server, ServerOptions};
-use crate::supervisor::{ChildSpec, Restart};
+use crate::server::Server;
 
 impl ClusterNode {
     /// Makes this node a candidate for running `body` as the cluster's only process with the global name
@@ -24,9 +23,6 @@ impl ClusterNode {
     /// the others wait. When the body ends for any reason, when its node is lost, or when its node is on the
     /// minority side of a split, another candidate runs it with a higher fencing token. A body on a machine
     /// that was suspended may run on for a moment after that; its lower token tells it apart.
-    ///
-    /// Set [`expect_nodes`](crate::cluster::ClusterNodeBuilder::expect_nodes): otherwise nodes that start before they find
-    /// each other each run the body.
     ///
     /// Returns the candidate, a process of this node, for example for a supervisor. When it is told to exit, and when the
     /// node [leaves](Self::leave) or shuts down, the body gets an exit signal with [`ExitReason::Shutdown`]. It keeps the
@@ -59,7 +55,7 @@ impl ClusterNode {
     /// use regatta::cluster::Quorum;
     /// use regatta::server::StartError;
     /// use regatta::supervisor::{ChildSpec, Restart};
-    /// use regatta::{ClusterNode, Context};
+    /// use regatta::{ClusterNode, Context, ExitReason};
     ///
     /// async fn billing(mut ctx: Context) {
     ///     while let Some(_bill) = ctx.recv().await.message() {}
@@ -69,7 +65,7 @@ impl ClusterNode {
     ///     let child = ChildSpec::from_fn("billing", move |supervisor| {
     ///         let candidate = node.run_unique("svc/billing", Quorum::default(), |ctx, _| billing(ctx));
     ///         Box::pin(async move {
-    ///             let candidate = candidate.map_err(|_| StartError::BadName)?;
+    ///             let candidate = candidate.map_err(|error| StartError::Init(ExitReason::custom(error.to_string())))?;
     ///             supervisor.link(candidate.pid());
     ///             Ok(candidate.pid())
     ///         })
@@ -80,13 +76,13 @@ impl ClusterNode {
     /// ```
     ///
     /// # Errors
-    /// The text is not a valid process name.
+    /// [`UniqueError`]. Nothing was started.
     pub fn run_unique<F, B>(
         &self,
         name: impl Into<String>,
         quorum: Quorum,
         body: F,
-    ) -> Result<ProcessHandle, ParseIdError>
+    ) -> Result<ProcessHandle, UniqueError>
     where
         F: Fn(Context, FencingToken) -> B + Send + Sync + 'static,
         B: Future<Output: IntoExitReason> + Send + 'static,
@@ -165,51 +161,26 @@ impl ClusterNode {
     /// ```
     /// use regatta::cluster::Quorum;
     /// use regatta::supervisor::{Supervisor, SupervisorSpec};
-    /// # use regatta::{ClusterNode, ProcessHandle, ParseIdError};
+    /// # use regatta::{ClusterNode, ProcessHandle, cluster::UniqueError};
     ///
-    /// # fn run(node: &ClusterNode, spec: SupervisorSpec) -> Result<ProcessHandle, ParseIdError> {
+    /// # fn run(node: &ClusterNode, spec: SupervisorSpec) -> Result<ProcessHandle, UniqueError> {
     /// node.run_unique_server::<Supervisor>("svc/rooms", Quorum::default(), move |_| spec.clone())
     /// # }
     /// ```
     ///
     /// # Errors
-    /// The text is not a valid process name.
+    /// [`UniqueError`]. Nothing was started.
     pub fn run_unique_server<S: Server>(
         &self,
         name: impl Into<String>,
         quorum: Quorum,
         args: impl Fn(FencingToken) -> S::Args + Send + Sync + 'static,
-    ) -> Result<ProcessHandle, ParseIdError> {
+    ) -> Result<ProcessHandle, UniqueError> {
         let args = Arc::new(args);
         self.candidate(name.into(), quorum, move |ctx, confirmed| {
             let args = Arc::clone(&args);
-            ctx.runtime().start_later::<S>(ServerOptions::default(), None, async move {
-                confirmed.await.ok().map(|token| args(token))
-            })
+            ctx.runtime().start_later::<S>(async move { confirmed.await.ok().map(|token| args(token)) })
         })
-    }
-
-    /// [`run_unique`](Self::run_unique) for a process, server or supervisor that a [`ChildSpec`] describes.
-    ///
-    /// The candidates take the place of its supervisor: one of them starts the child again whenever it ends. It
-    /// is stopped like any unique process, and not as [`ChildSpec::shutdown`] says. The child holds the name, and
-    /// [`fencing_token`](Self::fencing_token) returns its token.
-    ///
-    /// # Errors
-    /// [`UniqueChildError`]. Nothing was started.
-    pub fn run_unique_child(
-        &self,
-        name: impl Into<String>,
-        quorum: Quorum,
-        child: ChildSpec,
-    ) -> Result<ProcessHandle, UniqueChildError> {
-        if child.restart != Restart::Permanent {
-            return Err(UniqueChildError::NotPermanent(child.restart));
-        }
-        let start = child.deferred.ok_or(UniqueChildError::CustomStart)?;
-        Ok(self.candidate(name.into(), quorum, move |ctx, confirmed| {
-            start(ctx, Box::pin(async move { confirmed.await.is_ok() }))
-        })?)
     }
 
     fn candidate(
@@ -217,8 +188,12 @@ impl ClusterNode {
         name: String,
         quorum: Quorum,
         start: impl Start,
-    ) -> Result<ProcessHandle, ParseIdError> {
+    ) -> Result<ProcessHandle, UniqueError> {
         let name = Name::new(name)?;
+        if !self.core().knows_voters(quorum) {
+            return Err(UniqueError::UnknownSize);
+        }
+
         self.take_duty(Duty::Candidate);
         let core = Arc::downgrade(self.core());
         Ok(self.runtime().spawn(move |ctx| async move {

@@ -9,7 +9,7 @@ use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 use regatta_proto::spawn::{ChildStart, SpawnRefusal};
 
-use super::request::{SpawnRemote, Spawned};
+use super::request::{SpawnRemote, Spawned, Waiter};
 use crate::actor::{Context, SendError};
 use crate::cluster::core::Core;
 use crate::cluster::error::SpawnError;
@@ -55,16 +55,28 @@ impl ClusterNode {
         factory: impl Into<String>,
         args: Vec<u8>,
     ) -> ChildSpec {
+        self.placed_child(id.into(), places.into_iter().map(Into::into).collect(), factory.into(), None, args)
+    }
+
+    pub(super) fn placed_child(
+        &self,
+        id: String,
+        places: Arc<[String]>,
+        factory: String,
+        global: Option<&str>,
+        args: Vec<u8>,
+    ) -> ChildSpec {
         let placement = Placement {
             core: Arc::downgrade(self.core()),
-            places: places.into_iter().map(Into::into).collect(),
-            factory: factory.into(),
+            places,
+            factory,
+            global: global.map(str::to_owned),
             args,
             connection: None,
             predecessors: Vec::new(),
             blocked_since: None,
         };
-        ChildSpec::with_starter(id.into(), Box::new(placement))
+        ChildSpec::with_starter(id, Box::new(placement))
     }
 }
 
@@ -74,6 +86,7 @@ struct Placement {
     core: Weak<Core>,
     places: Arc<[String]>,
     factory: String,
+    global: Option<String>,
     args: Vec<u8>,
     /// The connection to its latest process. `None` if that is on this node.
     connection: Option<PeerConnectionId>,
@@ -146,9 +159,18 @@ impl Placement {
         let has_waited = self.blocked_since.is_some_and(|since| now >= since + BOUNDED_WAIT);
         let predecessors = if has_waited { Vec::new() } else { self.predecessors.clone() };
 
-        let options = SpawnRemote { link: true, deadline: Some(deadline), ..SpawnRemote::default() };
-        let spawned =
-            core.spawn_remote(place, &self.factory, self.args.clone(), options, Some(predecessors)).await;
+        let register = self.global.clone();
+        let options =
+            SpawnRemote { link: true, register, deadline: Some(deadline), ..SpawnRemote::default() };
+        let spawned = core
+            .spawn_remote(
+                place,
+                &self.factory,
+                self.args.clone(),
+                options,
+                Waiter::Supervisor { predecessors },
+            )
+            .await;
         if matches!(spawned, Err(SpawnError::Refused(SpawnRefusal::NameTaken))) {
             self.blocked_since.get_or_insert(now);
         }

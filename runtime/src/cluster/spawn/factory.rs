@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use regatta_proto::id::{Name, Pid};
+use regatta_proto::limits::NEVER;
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
@@ -19,12 +20,13 @@ use crate::cluster::error::RegisterGlobalError;
 use crate::cluster::names::REFRESH_MAX;
 use crate::cluster::node::ClusterNode;
 pub use crate::cluster::state::factories::Spawnable;
+use crate::cluster::state::factories::{Maker, ServerOrder};
 use crate::cluster::state::work::{SpawnOrder, Spawner};
 use crate::server::StartingServer;
 
 impl ClusterNode {
     /// Registers a factory, so that peers can start a kind of process on this node by name. Replaces a
-    /// factory of the same name.
+    /// factory of the same name. For a server, use [`offer_server`](Self::offer_server).
     ///
     /// The factory spawns one process and returns its pid. Processes that it spawns run only after it has
     /// returned and the caller's link and monitor are in place. If it panics, the caller gets an error.
@@ -38,8 +40,12 @@ impl ClusterNode {
         name: impl Into<String>,
         factory: impl Fn(&Runtime, Vec<u8>) -> Pid + Send + Sync + 'static,
     ) {
-        let name = Name::new(name.into()).unwrap_or_else(|error| panic!("{error}"));
-        self.core().factories.register(name, Arc::new(factory));
+        self.register_maker(name.into(), Maker::Process(Arc::new(factory)));
+    }
+
+    pub(super) fn register_maker(&self, name: String, maker: Maker) {
+        let name = Name::new(name).unwrap_or_else(|error| panic!("{error}"));
+        self.core().factories.register(name, maker);
         // Checked afterwards, because a shutdown clears the factories only once.
         if self.core().life.is_closing() || self.runtime().is_closing() {
             self.core().factories.clear();
@@ -52,6 +58,8 @@ pub(crate) struct Made {
     pub(crate) pid: Pid,
     /// Whether the factory has spawned the process. A new process is held at its first poll.
     pub(crate) is_new: bool,
+    /// Whether it is a server that starts under the global name of its request.
+    takes_its_name: bool,
     /// A new process has this even if it has ended.
     process: Option<ProcessHandle>,
     /// Set if it is a new server.
@@ -61,12 +69,26 @@ pub(crate) struct Made {
 impl Core {
     /// Runs a factory for a peer and replies.
     pub(crate) fn spawn_for_peer(&self, peer: Spawner, order: SpawnOrder) {
-        let Some(refreshed) = self.refresh_names(&order) else { return self.spawn_and_reply(&peer, &order) };
+        let refreshed = self.refresh_names(&order);
+        if refreshed.is_none() && order.request.register.is_none() {
+            if let Some(made) = self.make_for_peer(&peer, &order) {
+                self.reply_and_release(&peer, &order, made);
+            }
+            return;
+        }
+
         let core = self.this.clone();
         self.run_boxed(Box::pin(async move {
-            refreshed.await;
-            if let Some(core) = core.upgrade() {
-                core.spawn_and_reply(&peer, &order);
+            if let Some(refreshed) = refreshed {
+                refreshed.await;
+            }
+            let Some(core) = core.upgrade() else { return };
+            let Some(made) = core.make_for_peer(&peer, &order) else { return };
+            match core.name_child(&order, &made).await {
+                Ok(()) => core.reply_and_release(&peer, &order, made),
+                Err(refusal) => {
+                    core.reply_to_spawn(peer.connection, order.caller, &order.request, Err(refusal));
+                }
             }
         }));
     }
@@ -77,6 +99,7 @@ impl Core {
             refreshed.await;
         }
         let made = self.make_child(None, order)?;
+        self.name_child(order, &made).await?;
 
         let link = order.request.link && made.pid != order.caller;
         self.runtime.adopt_remote(order.caller.serial(), made.pid, link, order.request.monitor);
@@ -85,32 +108,31 @@ impl Core {
         Ok(made)
     }
 
-    /// Asks for the latest names of the nodes whose processes may be in the child's way, if there are any. The caller may have
-    /// heard of the end of such a process before this node has.
+    /// Asks for the latest names of the nodes of the child's predecessors, if there are any. The caller may have heard of the
+    /// end of such a process before this node has.
     fn refresh_names(&self, order: &SpawnOrder) -> Option<impl Future<Output: Send> + Send + use<>> {
         self.factories.find(order.request.factory.as_str())?;
-        let holder = order.request.register.as_ref().and_then(|name| self.owner(name.as_str()));
-        let peers = self.peers_of(order.predecessors().chain(holder.map(|owner| owner.pid)));
+        let peers = self.peers_of(order.predecessors());
 
         // Half of the deadline is left for the request and the reply.
         (!peers.is_empty()).then(|| self.exchange_names(&peers, REFRESH_MAX.min(order.request.deadline / 2)))
     }
 
-    fn spawn_and_reply(&self, peer: &Spawner, order: &SpawnOrder) {
+    /// Returns `None` if the peer is gone, or has been sent a refusal.
+    fn make_for_peer(&self, peer: &Spawner, order: &SpawnOrder) -> Option<Made> {
+        let made = self.peers.by_connection(peer.connection).map(|_| self.make_child(Some(peer), order));
+        self.children.lock().release(&peer.principal);
+        made?
+            .map_err(|refusal| {
+                self.reply_to_spawn(peer.connection, order.caller, &order.request, Err(refusal))
+            })
+            .ok()
+    }
+
+    fn reply_and_release(&self, peer: &Spawner, order: &SpawnOrder, made: Made) {
         let caller = order.caller;
         let SpawnRequest { link, monitor, .. } = order.request;
         let reply = |result| self.reply_to_spawn(peer.connection, caller, &order.request, result);
-
-        let made = self.peers.by_connection(peer.connection).map(|_| self.make_child(Some(peer), order));
-        self.children.lock().release(&peer.principal);
-        let made = match made {
-            Some(Ok(made)) => made,
-            Some(Err(refusal)) => {
-                reply(Err(refusal));
-                return;
-            }
-            None => return,
-        };
 
         // The reply comes first, because the caller ignores an exit or a `Down` before it. The engine's lock keeps the caller's
         // next signal and the loss of the connection from coming between the two.
@@ -144,7 +166,7 @@ impl Core {
         self.runtime.release(made.pid);
     }
 
-    /// Spawns the child, with its name and its parent. It is held at its first poll.
+    /// Spawns the child, with its parent. It is held at its first poll.
     fn make_child(&self, peer: Option<&Spawner>, order: &SpawnOrder) -> Result<Made, SpawnRefusal> {
         let request = &order.request;
         if self.is_stopping() {
@@ -155,12 +177,16 @@ impl Core {
             return Err(SpawnRefusal::NameTaken);
         }
 
-        let made = self.call_factory(factory, request.args.to_vec())?;
+        let sent = match order.start {
+            Some(_) => ServerOrder::Start {
+                cbor: &request.args,
+                global: request.register.as_ref().map(Name::to_string),
+            },
+            None => ServerOrder::Spawn { json: &request.args },
+        };
+        let made = self.call_factory(factory, sent)?;
         if let Some(peer) = peer {
             self.admit_child(peer, request, &made)?;
-        }
-        if let Some(name) = &request.register {
-            self.name_child(name, &made)?;
         }
         // A process that ran before the request may serve others, and must not end with this caller.
         if order.is_supervised && made.is_new {
@@ -181,14 +207,23 @@ impl Core {
         has_names && self.runtime.parent(&cell) == Some(supervisor)
     }
 
-    pub(crate) fn call_factory(&self, factory: Spawnable, args: Vec<u8>) -> Result<Made, SpawnRefusal> {
+    pub(crate) fn call_factory(&self, factory: Maker, order: ServerOrder<'_>) -> Result<Made, SpawnRefusal> {
         // Otherwise a process on whose thread the factory runs would become the parent.
         let _outside = current::leave();
-        let call = || foreign::catch(|| self.runtime.hold_spawned(|runtime| factory(runtime, args)));
+        let takes_its_name = matches!((&factory, &order), (Maker::Server(_), ServerOrder::Start { .. }));
+        let make = |runtime: &Runtime| match (&factory, order) {
+            (Maker::Server(start), order) => start(runtime, order),
+            (
+                Maker::Process(spawn),
+                ServerOrder::Start { cbor: bytes, .. } | ServerOrder::Spawn { json: bytes },
+            ) => Ok(spawn(runtime, bytes.to_vec())),
+        };
+        let call = || foreign::catch(|| self.runtime.hold_spawned(make));
         let (returned, servers) = StartingServer::collect(call);
         // It may have been replaced in the meantime.
         foreign::discard([factory]);
         let (pid, held) = returned.map_err(|panic| SpawnRefusal::Panicked(panic.to_string()))?;
+        let pid = pid.map_err(|error| SpawnRefusal::BadArgs(error.bounded().to_string()))?;
 
         // Other processes that the factory spawned may run at once.
         for other in held.iter().filter(|other| other.pid() != pid) {
@@ -198,6 +233,7 @@ impl Core {
         Ok(Made {
             pid,
             is_new: new.is_some(),
+            takes_its_name,
             process: new.or_else(|| self.runtime.process(pid)),
             server: servers.into_iter().find(|server| server.process.pid() == pid),
         })
@@ -222,18 +258,43 @@ impl Core {
         Ok(())
     }
 
-    fn name_child(&self, name: &Name, made: &Made) -> Result<(), SpawnRefusal> {
-        match self.register_global(name.clone(), made.pid, GlobalUse::Registered) {
-            Ok(()) => Ok(()),
+    /// Lets the child compete for its global name while it is held. A new child that loses never runs.
+    async fn name_child(&self, order: &SpawnOrder, made: &Made) -> Result<(), SpawnRefusal> {
+        let Some(name) = order.request.register.as_ref().filter(|_| !made.takes_its_name) else {
+            return Ok(());
+        };
+        let mut unnamed = Unnamed { core: self, name, made: Some(made) };
+
+        // Half of the deadline is left for the request and the reply.
+        let clock = self.runtime.clock();
+        let until = clock.now() + order.request.deadline.min(NEVER) / 2;
+        let left = || until.saturating_duration_since(clock.now());
+        match self.compete_for(name, made.pid, GlobalUse::Registered, left).await {
+            Ok(holder) if holder == made.pid => {}
             // The child has ended at once, as its link or monitor will say.
-            Err(RegisterGlobalError::NoProc) if made.is_new => Ok(()),
-            Err(_) => {
-                if made.is_new {
-                    self.runtime.kill(made.pid);
-                    self.runtime.release(made.pid);
-                }
-                Err(SpawnRefusal::NameTaken)
-            }
+            Err(RegisterGlobalError::NoProc) if made.is_new => {}
+            _ => return Err(SpawnRefusal::NameTaken),
+        }
+        unnamed.made = None;
+        Ok(())
+    }
+}
+
+/// Takes a child out of its contest when it is dropped, as when the caller stops waiting.
+struct Unnamed<'a> {
+    core: &'a Core,
+    name: &'a Name,
+    made: Option<&'a Made>,
+}
+
+impl Drop for Unnamed<'_> {
+    fn drop(&mut self) {
+        let Some(&Made { pid, is_new, .. }) = self.made else { return };
+        if is_new {
+            self.core.runtime.kill(pid);
+            self.core.runtime.release(pid);
+        } else if self.core.owner(self.name.as_str()).is_none_or(|owner| owner.pid != pid) {
+            self.core.unregister_global(self.name.as_str(), pid);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tells a supervisor whether its child on another node has started.
+//! Tells a supervisor, or the caller of a typed start, whether its child on another node has started.
 //!
 //! The reply to the spawn comes at once, so that the two processes are linked while `init` runs. The report follows as the reply
 //! to a call without a deadline, because `init` may take any time.

@@ -29,7 +29,8 @@ pub struct SpawnRemote {
     /// cannot be trapped, and outlasts the calling process. A node that cannot do this is not asked
     /// ([`SpawnError::Unsupported`]). Default `false`.
     pub bound: bool,
-    /// Registers the child under this global name before it runs. Default `None`.
+    /// Gives the child this global name before it runs. Of the spawns that connected nodes make under one name, one succeeds.
+    /// Default `None`.
     pub register: Option<String>,
     /// How long the call may take. Default: [`Limits::call_timeout`](crate::Limits::call_timeout), 5 s.
     pub deadline: Option<Duration>,
@@ -46,7 +47,8 @@ pub struct RemoteChild {
 
 impl ClusterNode {
     /// Starts a process on any node, also on this one, with a factory that is registered there
-    /// ([`register_spawnable`](Self::register_spawnable)). The returned pid works like a local one.
+    /// ([`register_spawnable`](Self::register_spawnable)). The returned pid works like a local one. This does not wait
+    /// for the `init` of a server, as [`start_on`](Self::start_on) does.
     ///
     /// ```
     /// # use regatta::prelude::*;
@@ -91,8 +93,18 @@ impl ClusterNode {
         args: Vec<u8>,
         options: SpawnRemote,
     ) -> Result<RemoteChild, SpawnError> {
-        Ok(self.core().spawn_remote(to_node, factory, args, options, None).await?.child)
+        Ok(self.core().spawn_remote(to_node, factory, args, options, Waiter::None).await?.child)
     }
+}
+
+/// Who waits for the start of a child.
+pub(super) enum Waiter {
+    None,
+    Caller,
+    /// It becomes the parent.
+    Supervisor {
+        predecessors: Vec<Pid>,
+    },
 }
 
 /// A child that a node has spawned.
@@ -104,14 +116,14 @@ pub(super) struct Spawned {
 }
 
 impl Core {
-    /// Starts a process on `node` with `factory`. A supervisor passes the earlier processes of its child, and becomes the parent.
+    /// Starts a process on `node` with `factory`.
     pub(super) async fn spawn_remote(
         &self,
         node: &str,
         factory: &str,
         args: Vec<u8>,
         options: SpawnRemote,
-        predecessors: Option<Vec<Pid>>,
+        waiter: Waiter,
     ) -> Result<Spawned, SpawnError> {
         let caller = self.caller();
         let request = SpawnRequest {
@@ -124,10 +136,16 @@ impl Core {
             deadline: options.deadline.unwrap_or(self.awaited.call_timeout),
             args: args.into(),
         };
+        let is_supervised = matches!(waiter, Waiter::Supervisor { .. });
+        let predecessors = match waiter {
+            Waiter::None => None,
+            Waiter::Caller => Some(Vec::new()),
+            Waiter::Supervisor { predecessors } => Some(predecessors),
+        };
         let order = SpawnOrder {
             caller: Pid::new(self.id.incarnation, caller),
             request,
-            is_supervised: predecessors.is_some(),
+            is_supervised,
             start: predecessors
                 .map(|predecessors| ChildStart::new(self.runtime.new_reference(), predecessors)),
         };
@@ -173,12 +191,9 @@ impl Core {
         };
         let pid = self.request_spawn(&outbox, &order).await?;
 
-        // The reply can overtake the announcement of the name, and its withdrawal by an earlier holder.
-        if let Some(name) = &order.request.register {
-            let holder = self.owner(name.as_str()).map(|owner| owner.pid);
-            if holder != Some(pid) {
-                self.exchange_names(&self.peers_of(holder.into_iter().chain([pid])), left()).await;
-            }
+        // A start has not won its name yet.
+        if let Some(name) = order.request.register.as_ref().filter(|_| order.start.is_none()) {
+            self.learn_holder(name.as_str(), pid, left()).await;
         }
         let child = RemoteChild { pid, monitor: order.request.monitor };
         Ok(Spawned { child, connection: Some(outbox.connection), init })

@@ -10,8 +10,6 @@ use regatta_proto::id::NodeName;
 pub(crate) enum Concern {
     /// A supervisor has given up, and nothing takes its place.
     Application,
-    /// A name was confirmed without a known size of the cluster.
-    ConfirmedAlone,
     /// The node reaches no majority of the expected nodes.
     Minority,
     /// Datagrams do not fit into a receive buffer that the system has capped.
@@ -45,7 +43,7 @@ impl Concern {
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::Application => "application",
-            Self::ConfirmedAlone | Self::Minority => "quorum",
+            Self::Minority => "quorum",
             Self::SocketBuffer => "socket",
             Self::CertificateRefused | Self::RevocationList | Self::OlderList | Self::IdentityFiles => {
                 "identity"

@@ -8,18 +8,36 @@ use regatta_proto::id::{Name, Pid};
 use rustc_hash::FxHashMap;
 
 use crate::actor::{Runtime, foreign};
+use crate::server::CodecError;
 
 /// A factory: spawns one process from the caller's arguments and returns its pid.
 pub type Spawnable = Arc<dyn Fn(&Runtime, Vec<u8>) -> Pid + Send + Sync>;
 
+/// A factory as a node keeps it.
+#[derive(Clone)]
+pub(crate) enum Maker {
+    Process(Spawnable),
+    Server(Arc<MakeServer>),
+}
+
+type MakeServer = dyn Fn(&Runtime, ServerOrder<'_>) -> Result<Pid, CodecError> + Send + Sync;
+
+/// What the factory of a server is asked for.
+pub(crate) enum ServerOrder<'a> {
+    /// The caller waits for the start, so the server takes the name itself.
+    Start { cbor: &'a [u8], global: Option<String> },
+    /// The caller does not know the types.
+    Spawn { json: &'a [u8] },
+}
+
 /// The factories of a node.
 #[derive(Default)]
 pub(crate) struct Factories {
-    registered: RwLock<FxHashMap<Name, Spawnable>>,
+    registered: RwLock<FxHashMap<Name, Maker>>,
 }
 
 impl Factories {
-    pub(crate) fn find(&self, name: &str) -> Option<Spawnable> {
+    pub(crate) fn find(&self, name: &str) -> Option<Maker> {
         self.registered.read().get(name).cloned()
     }
 
@@ -27,7 +45,7 @@ impl Factories {
         self.registered.read().keys().cloned().collect()
     }
 
-    pub(crate) fn register(&self, name: Name, factory: Spawnable) {
+    pub(crate) fn register(&self, name: Name, factory: Maker) {
         let before = self.registered.write().insert(name, factory);
         drop(before);
     }

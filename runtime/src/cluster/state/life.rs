@@ -32,8 +32,6 @@ pub(crate) struct Life {
     is_closing: AtomicBool,
     /// The earliest deadline of all calls of `leave`.
     pub(crate) leave_deadline: Mutex<Option<Instant>>,
-    /// Whether the node looks for others, and so is not meant to be alone.
-    pub(crate) has_discovery: AtomicBool,
     /// How many searches for other nodes are in their first round.
     pub(crate) first_searches: AtomicUsize,
     /// Whether it has found the peers that it is configured to have, and knows their names. Global starts wait for this.

@@ -38,7 +38,7 @@ pub(crate) struct SpawnOrder {
     pub(crate) request: SpawnRequest,
     /// Whether the caller is to be the child's parent.
     pub(crate) is_supervised: bool,
-    /// Set if the parent waits until the child has started.
+    /// Set if the caller waits until the child has started.
     pub(crate) start: Option<ChildStart>,
 }
 

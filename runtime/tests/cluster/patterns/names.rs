@@ -91,23 +91,6 @@ fn a_process_has_one_name_in_every_way_and_keeps_it_until_the_last_way_ends() {
 }
 
 #[test]
-fn a_named_child_runs_as_the_unique_process_of_that_name() {
-    each_setting(|caller| async move {
-        for naming in [Naming::Local, Naming::Started] {
-            let name = format!("{}/{naming:?}", caller.name);
-            let worker = Worker { name: name.clone(), ..caller.worker(&caller.a, naming) };
-            caller.a.run_unique_child(&name, Quorum::default(), worker.spec()).expect("it is accepted");
-
-            caller.a.settled(|node| node.fencing_token(&name).is_some()).await;
-            assert_eq!(
-                caller.ctx.call(&ServerRef::<Worker>::global(&name).expect("a name"), ()).await,
-                Ok(())
-            );
-        }
-    });
-}
-
-#[test]
 fn of_three_starts_under_one_global_name_one_runs_and_every_node_knows_it_at_once() {
     each_setting(|caller| async move {
         for round in 0..10 {

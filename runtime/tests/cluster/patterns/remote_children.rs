@@ -16,7 +16,7 @@ fn a_child_whose_init_fails_on_one_node_gets_its_name_on_the_next() {
             Worker { fails: true, ..caller.worker(&caller.b, naming) }.offer();
             let counts = caller.worker(&caller.c, naming).offer();
 
-            let supervisor = caller.supervise(0, caller.remote_child(&["b", "c"])).await;
+            let supervisor = caller.supervise(0, caller.remote_child(&["b", "c"], naming)).await;
             let child = caller.next_child(&supervisor, None).await;
             assert_eq!(caller.c.runtime().whereis(&caller.name), Some(child), "{naming:?}");
             assert_eq!(counts.refused.load(SeqCst), 0, "{naming:?}");
@@ -36,7 +36,7 @@ fn the_next_child_starts_after_the_init_of_a_remote_child() {
             });
 
             let spec = SupervisorSpec::new(Strategy::RestForOne)
-                .child(caller.remote_child(&[node.name()]))
+                .child(caller.remote_child(&[node.name()], Naming::Local))
                 .child(next);
             let supervisor = caller.ctx.start::<Supervisor>(spec).await.expect("both start");
             assert_eq!(
@@ -50,7 +50,7 @@ fn the_next_child_starts_after_the_init_of_a_remote_child() {
 #[test]
 fn a_supervisor_waits_for_a_factory_that_is_registered_later() {
     each_setting(|caller| async move {
-        let supervisor = caller.supervise(0, caller.remote_child(&["b"])).await;
+        let supervisor = caller.supervise(0, caller.remote_child(&["b"], Naming::Registered)).await;
         assert_eq!(caller.child(&supervisor).await, None);
 
         caller.worker(&caller.b, Naming::Registered).offer();
@@ -62,7 +62,7 @@ fn a_supervisor_waits_for_a_factory_that_is_registered_later() {
 fn a_supervisor_waits_if_its_child_ends_while_its_only_node_is_leaving() {
     each_setting(|mut caller| async move {
         caller.worker(&caller.b, Naming::Registered).offer();
-        let supervisor = caller.supervise(0, caller.remote_child(&["b"])).await;
+        let supervisor = caller.supervise(0, caller.remote_child(&["b"], Naming::Registered)).await;
         let child = caller.child(&supervisor).await.expect("it runs");
 
         // A process with an unread message keeps the node from becoming idle.
@@ -81,7 +81,7 @@ fn a_child_moves_on_when_the_runtime_of_its_connected_node_shuts_down() {
     each_setting(|caller| async move {
         caller.worker(&caller.b, Naming::Registered).offer();
         let counts = caller.worker(&caller.c, Naming::Registered).offer();
-        let supervisor = caller.supervise(0, caller.remote_child(&["b", "c"])).await;
+        let supervisor = caller.supervise(0, caller.remote_child(&["b", "c"], Naming::Registered)).await;
         let first = caller.child(&supervisor).await;
 
         if caller.meet().await {

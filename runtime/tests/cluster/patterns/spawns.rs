@@ -1,9 +1,12 @@
 //! What holds when a spawn has returned, on another node and on the caller's own.
 
+use std::sync::atomic::Ordering::SeqCst;
+
 use regatta::SpawnRemote;
+use regatta::cluster::{SpawnError, SpawnRefusal};
 use regatta::prelude::*;
 
-use super::world::{Naming, Worker, each_setting};
+use super::world::{Naming, Worker, each_setting, factory};
 
 #[test]
 fn the_link_and_the_monitor_of_a_child_that_ends_in_its_factory_fire_once_with_its_reason() {
@@ -70,7 +73,53 @@ fn on_the_own_node_only_a_supervisor_becomes_the_parent() {
         assert_eq!(parent(spawned), None);
         caller.kill(spawned).await;
 
-        let supervisor = caller.supervise(0, caller.remote_child(&["a"])).await;
+        let supervisor = caller.supervise(0, caller.remote_child(&["a"], Naming::Registered)).await;
         assert_eq!(parent(caller.child(&supervisor).await.expect("it runs")), supervisor.pid());
+    });
+}
+
+#[test]
+fn of_three_starts_on_different_nodes_one_runs_and_the_others_name_it() {
+    each_setting(|caller| async move {
+        let counts =
+            [&caller.a, &caller.b, &caller.c].map(|node| caller.worker(node, Naming::Started).offer());
+        let start = async |place| {
+            let holder = match caller.a.start_on(place, factory(&caller.name), Some(&caller.name), &()).await
+            {
+                Err(SpawnError::Taken { by }) => Some(by),
+                started => started.expect("it starts").pid(),
+            };
+            let by_name = ServerRef::<Worker>::global(&caller.name).expect("a name");
+            assert_eq!(caller.a.runtime().call(&by_name, ()).await, Ok(()));
+            holder
+        };
+
+        let holders: [_; 3] = tokio::join!(start("c"), start("b"), start("a")).into();
+        assert_eq!(
+            holders,
+            [&caller.a, &caller.b, &caller.c].map(|node| node.whereis_global_pid(&caller.name))
+        );
+        assert_eq!(counts.iter().map(|it| it.started.load(SeqCst)).sum::<usize>(), 1);
+    });
+}
+
+#[test]
+fn of_three_spawns_under_one_name_one_runs() {
+    each_setting(|caller| async move {
+        let counts =
+            [&caller.a, &caller.b, &caller.c].map(|node| caller.worker(node, Naming::Started).offer());
+        let spawn = async |place| {
+            let options = SpawnRemote { register: Some(caller.name.clone()), ..SpawnRemote::default() };
+            match caller.a.spawn_remote_with(place, &caller.name, Vec::new(), options).await {
+                Err(SpawnError::Refused(SpawnRefusal::NameTaken)) => None,
+                spawned => Some(spawned.expect("it is spawned").pid),
+            }
+        };
+
+        let children: [_; 3] = tokio::join!(spawn("c"), spawn("b"), spawn("a")).into();
+        let children = Vec::from_iter(children.into_iter().flatten());
+        assert_eq!(children, Vec::from_iter(caller.a.whereis_global_pid(&caller.name)));
+        assert_eq!(caller.a.runtime().call(&ServerRef::<Worker>::from_pid(children[0]), ()).await, Ok(()));
+        assert_eq!(counts.iter().map(|it| it.started.load(SeqCst)).sum::<usize>(), 1);
     });
 }

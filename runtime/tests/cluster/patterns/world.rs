@@ -95,8 +95,10 @@ impl Caller {
     }
 
     /// A remote child whose factory has the caller's name.
-    pub(super) fn remote_child(&self, places: &[&str]) -> ChildSpec {
-        self.a.remote_child("remote", places.iter().copied(), &self.name, Vec::new())
+    pub(super) fn remote_child(&self, places: &[&str], naming: Naming) -> ChildSpec {
+        let global = (naming == Naming::Started).then_some(self.name.as_str());
+        let child = self.a.remote_server("remote", places.iter().copied(), factory(&self.name), global, &());
+        child.expect("it has no arguments")
     }
 
     /// Starts a supervisor that allows so many restarts in its whole life.
@@ -180,14 +182,14 @@ impl Worker {
     /// Registers a factory under its name on its node.
     pub(super) fn offer(self) -> Arc<Counts> {
         let counts = self.counts.clone();
-        self.node.clone().register_spawnable(self.name.clone(), move |runtime, _| match self.naming {
-            Naming::Started => {
-                runtime.spawn_global_server::<Self>(&self.name, self.options(), self.clone()).pid()
-            }
-            _ => runtime.spawn_server::<Self>(self.options(), self.clone()).pid(),
-        });
+        self.node.clone().offer_server(factory(&self.name), self.options(), move |()| self.clone());
         counts
     }
+}
+
+/// Each caller has a factory of its own.
+pub(super) fn factory(name: &str) -> Factory<Worker, ()> {
+    Factory::new(name.to_owned().leak())
 }
 
 impl Server for Worker {

@@ -38,8 +38,9 @@ impl Cluster {
     pub(super) async fn with(limits: Limits) -> Self {
         let (ca, network, mut mesh) = (ca(), Network::default(), mesh(1));
         let [a, b] = [("a", 1), ("b", 2)].map(|(name, host)| {
-            let builder =
-                ClusterNode::builder(name, Runtime::new(), &issue(&ca, name)).limits(limits.clone());
+            let builder = ClusterNode::builder(name, Runtime::new(), &issue(&ca, name))
+                .limits(limits.clone())
+                .expect_nodes(1);
             builder
                 .spin(Duration::ZERO)
                 .fallback_driver(false)

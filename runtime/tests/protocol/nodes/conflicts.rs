@@ -28,6 +28,9 @@ fn a_process_that_loses_its_name_gets_an_exit_signal_and_a_server_stops_in_order
         for (name, pid) in names.into_iter().zip([plain.pid(), trapping.pid, server.pid()]) {
             assert!(late.register_global(name, pid));
         }
+        if rng.bool() {
+            assert!(late.runtime().suspend(server.pid()));
+        }
         connect(&nodes[0], &nodes[1]).await;
 
         let lost = ExitReason::name_lost();

@@ -1,62 +1,66 @@
-//! Confirmed names without `expect_nodes`, and unique servers and children.
+//! The voters of confirmed names, and unique servers.
 
 use fastrand::Rng;
-use regatta::attach::{GetHealth, ListTree};
-use regatta::cluster::{ConfirmName, ConfirmNameError, NotReady, Quorum, StaticSeeds, UniqueChildError};
-use regatta::supervisor::{ChildSpec, Restart};
+use regatta::attach::ListTree;
+use regatta::cluster::{ConfirmName, ConfirmNameError, NotReady, Quorum};
 use regatta::{ClusterNode, ExitReason, Limits, ServerRef};
 use tokio::time::{Instant, sleep};
 
 use super::processes::{Ask, Clerk, Log, Recorder, idle};
-use super::world::{World, assert_within, calm, connect, ms, seeded, settle};
+use super::world::{World, assert_fails, assert_within, calm, connect, ms, seeded, settle};
 
 #[test]
 fn a_new_node_votes_after_a_lease_and_its_confirmed_name_beats_an_earlier_one() {
-    for searches in [false, true] {
-        seeded(async |rng, world| {
-            let lease = ms(16 * rng.u64(50..=200));
-            let limits = Limits { lease, ..Limits::default() };
+    seeded(async |rng, world| {
+        let lease = ms(16 * rng.u64(50..=200));
+        let limits = Limits { lease, ..Limits::default() };
 
-            let here = world.node_with("here", |it| {
-                if searches { it.discovery(StaticSeeds::default()) } else { it }.limits(limits.clone())
-            });
-            let there = world.node_with("there", |it| it.limits(limits));
+        let here = world.node_with("here", |it| it.limits(limits.clone()).expect_nodes(1));
+        let there = world.node_with("there", |it| it.limits(limits));
 
-            let began = Instant::now();
-            let left = lease + lease / 16;
-            settle().await;
-            assert_eq!(
-                here.readiness().reasons(),
-                &[NotReady::NotVoting { left: left - began.elapsed() }],
-                "a new node"
-            );
-            assert!(here.ready().await.is_ready(), "`ready`");
-            assert_within(began.elapsed(), left..=left + ms(100), "the time until it is ready");
+        let began = Instant::now();
+        let left = lease + lease / 16;
+        settle().await;
+        assert_eq!(
+            here.readiness().reasons(),
+            &[NotReady::NotVoting { left: left - began.elapsed() }],
+            "a new node"
+        );
+        assert!(here.ready().await.is_ready(), "`ready`");
+        assert_within(began.elapsed(), left..=left + ms(100), "the time until it is ready");
 
-            let earlier = Recorder::start(there.runtime());
-            there.try_register_global("name", earlier.pid).expect("the name is free");
-            calm().await;
-            let holder = idle(here.runtime());
-            let token = here
-                .register_global_confirmed("name", holder, ConfirmName::default())
-                .await
-                .expect("it is confirmed");
-            let concerns = here.attach().ask("here", &GetHealth {}).await.expect("it answers").reply.concerns;
-            assert_eq!(
-                concerns.iter().any(|it| it.kind == "quorum"),
-                searches,
-                "a concern about a majority of one"
-            );
+        let earlier = Recorder::start(there.runtime());
+        there.try_register_global("name", earlier.pid).expect("the name is free");
+        calm().await;
+        let holder = idle(here.runtime());
+        let token = here
+            .register_global_confirmed("name", holder, ConfirmName::default())
+            .await
+            .expect("it is confirmed");
 
-            connect(&here, &there).await;
-            assert_eq!(
-                (there.whereis_global_pid("name"), there.fencing_token("name")),
-                (Some(holder), Some(token)),
-                "the winner and its token"
-            );
-            assert_eq!(earlier.take_reasons(), [ExitReason::name_lost()]);
-        });
-    }
+        connect(&here, &there).await;
+        assert_eq!(
+            (there.whereis_global_pid("name"), there.fencing_token("name")),
+            (Some(holder), Some(token)),
+            "the winner and its token"
+        );
+        assert_eq!(earlier.take_reasons(), [ExitReason::name_lost()]);
+    });
+}
+
+#[test]
+fn a_node_that_does_not_know_the_size_of_its_cluster_confirms_no_name() {
+    seeded(async |_, world| {
+        let node = world.node("alone");
+        let confirm = |quorum| {
+            node.register_global_confirmed("x", idle(node.runtime()), ConfirmName { quorum, deadline: None })
+        };
+        for quorum in [Quorum::Majority, Quorum::Of(0)] {
+            assert_eq!(confirm(quorum).await, Err(ConfirmNameError::UnknownSize));
+            assert_fails(node.run_unique("x", quorum, |_, _| async {}), "set `expect_nodes`");
+        }
+        confirm(Quorum::Of(1)).await.expect("the caller knows the size");
+    });
 }
 
 #[test]
@@ -132,29 +136,12 @@ fn a_unique_server_finishes_its_work_before_another_node_takes_over() {
         seeded(async |rng, world| {
             let (first, second) = &voters(rng, world).await;
             let log = Log::default();
-            let spec = |log: Log<usize>| {
-                ChildSpec::server::<Clerk>("clerk", Default::default(), move || log.clone())
-            };
-            let refused = first.run_unique_child(
-                "one",
-                Quorum::Majority,
-                spec(log.clone()).restart(Restart::Transient),
-            );
-            assert_eq!(
-                refused.err(),
-                Some(UniqueChildError::NotPermanent(Restart::Transient)),
-                "a child that is not permanent"
-            );
-
             let mut candidates = Vec::new();
             for node in [first, second] {
                 let log = log.clone();
-                candidates.push(if rng.bool() {
-                    node.run_unique_child("one", Quorum::Majority, spec(log)).expect("it starts")
-                } else {
-                    node.run_unique_server::<Clerk>("one", Quorum::Majority, move |_| log.clone())
-                        .expect("it starts")
-                });
+                let candidate =
+                    node.run_unique_server::<Clerk>("one", Quorum::Majority, move |_| log.clone());
+                candidates.push(candidate.expect("it starts"));
                 sleep(ms(1_000)).await;
             }
             let token = first.fencing_token("one");
@@ -211,7 +198,8 @@ fn a_unique_server_finishes_its_work_before_another_node_takes_over() {
 async fn voters(rng: &mut Rng, world: &mut World) -> (ClusterNode, ClusterNode) {
     let lease = ms(16 * rng.u64(50..=200));
     let limits = Limits { lease, confirmed_names_max: 3, ..Limits::default() };
-    let [here, there] = ["here", "there"].map(|name| world.node_with(name, |it| it.limits(limits.clone())));
+    let [here, there] =
+        ["here", "there"].map(|name| world.node_with(name, |it| it.limits(limits.clone()).expect_nodes(1)));
     connect(&here, &there).await;
     sleep(2 * lease).await;
     (here, there)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::cluster::ConfirmName;
+use regatta::cluster::{ConfirmName, SpawnError, SpawnRefusal, SpawnRemote};
 use regatta::prelude::*;
 use regatta::server::StartError;
 use tokio::time::{Instant, sleep};
@@ -40,6 +40,100 @@ fn a_remote_init_may_take_longer_than_a_spawn() {
         let supervisor = supervise(&here, here.remote_child("x", ["there"], "slow", Vec::new())).await;
         assert_within(begun.elapsed(), ms(20_000)..=ms(20_020), "the start");
         assert_eq!(running(&here, &supervisor).await, 1);
+    });
+}
+
+#[test]
+fn a_start_on_any_node_waits_for_a_slow_init_and_outlives_its_caller() {
+    for place in ["here", "there"] {
+        seeded(async |_, world| {
+            let (here, there) = world.pair().await;
+            for node in [&here, &there] {
+                node.offer_server(DESK, ServerOptions::named("desk"), |time| Desk {
+                    init_time: ms(time),
+                    ..Desk::default()
+                });
+            }
+
+            let begun = Instant::now();
+            let node = here.clone();
+            let caller = here
+                .runtime()
+                .spawn(move |_| async move { node.start_on(place, DESK, None, &20_000).await.map(drop) });
+            assert_eq!(caller.join().await, ExitReason::Normal);
+            assert_within(begun.elapsed(), ms(20_000)..=ms(20_020), "the start");
+
+            calm().await;
+            let node = if place == "here" { &here } else { &there };
+            let by = node.runtime().whereis("desk").expect("it runs");
+            assert_eq!(node.runtime().process_info(by).expect("it runs").parent, None);
+            assert_eq!(here.start_on(place, DESK, None, &0).await.err(), Some(SpawnError::Taken { by }));
+        });
+    }
+}
+
+#[test]
+fn a_start_on_another_node_says_why_it_has_failed_and_whether_a_server_may_run() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let start = async |time| here.start_on("there", DESK, Some("desk"), &time).await.err();
+        assert_eq!(start(0).await, Some(SpawnRefusal::NoFactory.into()));
+
+        there.offer_server(DESK, ServerOptions::default(), |time| Desk {
+            init_time: ms(time),
+            fails: true,
+            ..Desk::default()
+        });
+        assert_eq!(start(0).await, Some(SpawnError::Init(ExitReason::custom("it cannot start"))));
+        let other_type = here.start_on("there", Factory::<Desk, bool>::new("desk"), None, &true).await;
+        assert_fails(other_type, "rejected its arguments");
+
+        let cut = async {
+            calm().await;
+            world.network.cut_off(addr(&there));
+        };
+        assert_eq!(tokio::join!(start(20_000), cut).0, Some(SpawnError::ConnectionLost));
+    });
+}
+
+#[test]
+fn a_spawn_is_refused_in_time_if_a_silent_node_has_its_name() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        there
+            .runtime()
+            .start_global::<Desk>("desk", ServerOptions::default(), Desk::default())
+            .await
+            .expect("it starts");
+        offer(&here, "desk", Desk::default());
+        world.network.cut_off(addr(&there));
+
+        let begun = Instant::now();
+        let options = SpawnRemote {
+            register: Some("desk".to_owned()),
+            deadline: Some(ms(400)),
+            ..SpawnRemote::default()
+        };
+        let spawned = here.spawn_remote_with("here", "desk", Vec::new(), options).await;
+        assert_eq!(spawned, Err(SpawnRefusal::NameTaken.into()));
+        assert_within(begun.elapsed(), ms(200)..=ms(205), "the refusal");
+    });
+}
+
+#[test]
+fn a_caller_without_the_types_gives_the_arguments_of_a_server_as_json() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        there.offer_server(DESK, ServerOptions::default(), |time| Desk {
+            init_time: ms(time),
+            ..Desk::default()
+        });
+        assert_fails(here.spawn_remote("there", "desk", "soon".into()).await, "rejected its arguments");
+
+        let begun = Instant::now();
+        let pid = here.spawn_remote("there", "desk", "700".into()).await.expect("it is spawned");
+        here.runtime().call(&ServerRef::<Desk>::from_pid(pid), ()).await.expect("it answers");
+        assert_within(begun.elapsed(), ms(700)..=ms(720), "`init`");
     });
 }
 
@@ -177,10 +271,12 @@ fn a_global_server_runs_on_when_its_name_is_unregistered_and_is_killed_at_the_de
     seeded(async |_, world| {
         let node = world.node("here");
         let desk = Desk { lingers: ms(9_000), ..Desk::default() };
-        let [first, second] = ["first", "second"].map(|name| {
-            node.runtime().spawn_global_server::<Desk>(name, ServerOptions::default(), desk.clone())
-        });
-        calm().await;
+        let start = async |name| {
+            let server =
+                node.runtime().start_global::<Desk>(name, ServerOptions::default(), desk.clone()).await;
+            node.runtime().process(server.expect("it starts").pid().expect("a pid")).expect("it runs")
+        };
+        let [first, second] = [start("first").await, start("second").await];
 
         assert!(node.unregister_global("first"));
         sleep(ms(20_000)).await;
@@ -275,7 +371,7 @@ fn a_request_from_an_init_that_the_supervisor_waits_for_times_out() {
 #[test]
 fn a_stuck_unique_server_leaves_half_of_the_grace_period_to_other_servers() {
     seeded(async |_, world| {
-        let node = world.node("here");
+        let node = world.node_with("here", |builder| builder.expect_nodes(1));
         let stuck = Desk { init_time: ms(600_000), ..Desk::default() };
         node.run_unique_server::<Desk>("stuck", Quorum::default(), move |_| stuck.clone()).expect("a name");
         let other = Desk::default();
@@ -318,19 +414,24 @@ fn supervisors_of_named_remote_children_survive_fifty_rolling_restarts() {
 
 type Member = (ClusterNode, ServerRef<Supervisor>);
 
+/// Its argument is the time that `init` takes, in milliseconds.
+const DESK: Factory<Desk, u64> = Factory::new("desk");
+
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
 /// Starts a node whose supervisor has the default intensity, and a child for each kind of global name on the other nodes.
 /// The node registers its factories only when it is ready.
 async fn join(world: &mut World, name: &str, seed: Option<&Member>) -> Member {
-    let node = world.node(name);
+    let node = world.node_with(name, |builder| builder.expect_nodes(1));
     if let Some((seed, _)) = seed {
         connect(&node, seed).await;
     }
 
     let others = NODES.into_iter().filter(|other| *other != name);
     let mut spec = SupervisorSpec::new(Strategy::OneForOne);
-    for factory in ["started", "registered", "confirmed"] {
+    let started = node.remote_server("started", others.clone(), DESK, Some(&format!("{name}/started")), &0);
+    spec = spec.child(started.expect("a number can be encoded"));
+    for factory in ["registered", "confirmed"] {
         spec = spec.child(node.remote_child(
             factory,
             others.clone(),
@@ -342,9 +443,7 @@ async fn join(world: &mut World, name: &str, seed: Option<&Member>) -> Member {
 
     node.ready().await;
     let text = |name| String::from_utf8(name).expect("a name");
-    node.register_spawnable("started", move |runtime, name| {
-        runtime.spawn_global_server::<Desk>(text(name), ServerOptions::default(), Desk::default()).pid()
-    });
+    node.offer_server(DESK, ServerOptions::default(), |_| Desk::default());
     for (factory, is_confirmed) in [("registered", false), ("confirmed", true)] {
         let own = node.clone();
         node.register_spawnable(factory, move |runtime, name| {

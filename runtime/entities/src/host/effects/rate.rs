@@ -18,7 +18,7 @@ use crate::time::{FOREVER, sleep};
 /// Makes this node a candidate for the server of an effect type.
 pub(crate) fn offer_pacer(host: &Host, name: &str) {
     let offered = host.node.run_unique_server::<Pacer>(rate_name(name), Quorum::default(), |_| ());
-    offered.expect("the name of an effect is valid in that of a process");
+    offered.expect("the name of an effect is valid, and a host knows the size of its cluster");
 }
 
 /// Waits until the next attempt may begin. Returns `false` as soon as it is no longer wanted.

@@ -5,7 +5,7 @@
 //! digest of its copy of the other's claims. The owner answers with nothing, with the changes since, or with
 //! everything in pages; after that it sends each change. Its heartbeats carry the current version and digest
 //! every half second, and a peer whose copy differs and does not catch up requests everything again. A peer's
-//! claims are stored under that peer, so no node can claim or withdraw for another.
+//! claims are stored under that peer, so no node can claim for another.
 //!
 //! # Conflicts
 //! If two nodes claim one name, the earliest claim wins: by hybrid logical clock (Kulkarni et al., "Logical
@@ -20,8 +20,8 @@
 //! one that it voted for last. Otherwise the higher token wins.
 //!
 //! # Network partitions
-//! The claims of an unreachable node stay until the node is down. Each side keeps the names of its own nodes,
-//! and can then claim those of the other side. When the partition heals, the rule above decides.
+//! The claims of an unreachable node stay until the node is down, or a [witness] says that they were withdrawn. Each side keeps
+//! the names of its own nodes, and can then claim those of the other side. When the partition heals, the rule above decides.
 
 mod change;
 mod claims;
@@ -38,6 +38,7 @@ mod tests;
 mod tests_forgery;
 #[cfg(test)]
 mod tests_groups;
+mod witness;
 
 pub(crate) use self::change::{Change, TooMany};
 pub(crate) use self::claims::Omitted;

@@ -18,7 +18,7 @@ use crate::wire::control;
 const LOG_MAX: usize = 4_096;
 /// Claims and memberships per control message. With the longest names it stays below the limit of a control
 /// frame.
-const CLAIMS_PER_MESSAGE: usize = 200;
+pub(super) const CLAIMS_PER_MESSAGE: usize = 200;
 
 /// Marks the claim of a start that has not won yet. A node of 0.1 gives this value no meaning, so the mark needs no new field.
 pub(super) const COMPETING: u64 = u64::MAX;

@@ -19,6 +19,7 @@ mod simulated {
     #[macro_use]
     pub(crate) mod rig;
 
+    pub(crate) mod applications;
     pub(crate) mod bad_day;
     pub(crate) mod churn;
     mod drills;
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
     behaviours.add("host", host);
     behaviours.add("punctual", simulated::punctual::measure);
     behaviours.add_client("client", Keyed(model), draw, perform);
+    simulated::applications::add(&mut behaviours);
     simulated::bad_day::add(&mut behaviours);
     simulated::operations::add(&mut behaviours);
     simulated::patterns::add(&mut behaviours);

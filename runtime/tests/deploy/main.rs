@@ -4,11 +4,13 @@
 
 #![expect(clippy::print_stdout, reason = "nodes report on their output, and the test shows its figures")]
 
+mod ledger;
 mod service;
 
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, UdpSocket};
 use std::ops::Range;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
@@ -30,7 +32,10 @@ fn the_guide_shows_the_main_that_runs_here_and_it_is_short() {
 #[test]
 fn each_node_is_restarted_under_load_and_the_others_notice_nothing() {
     if std::env::var_os(IS_NODE).is_some() {
-        return service::run();
+        return match std::env::var_os(ledger::FILE) {
+            Some(file) => ledger::run(file.into()).expect("the node runs"),
+            None => service::run(),
+        };
     }
     restart_in_turn(3);
 }
@@ -39,6 +44,37 @@ fn each_node_is_restarted_under_load_and_the_others_notice_nothing() {
 #[ignore = "takes a minute and a half; `.ci/run` runs it"]
 fn twenty_restarts_under_load() {
     restart_in_turn(20);
+}
+
+#[test]
+#[ignore = "takes four minutes; `.ci/run` runs it"]
+fn fifty_rolls_of_a_store_and_a_leader_lose_no_acknowledged_write() {
+    const ROLLS: usize = 50;
+
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("count");
+    std::fs::write(&file, "0").expect("it is written");
+    let mut cluster = Cluster { ledger: Some(file.clone()), ..Cluster::new() };
+    (0..3).for_each(|node| cluster.start(node));
+    cluster.wait_for("ready", 3);
+
+    // Each roll restarts the node that leads.
+    for roll in 1..=ROLLS {
+        cluster.wait_for("leading", roll);
+        let leads = cluster.events.iter().rfind(|event| event.words[0] == "leading").expect("one leads").node;
+        let node = NODES.iter().position(|name| *name == leads).expect("it is a node");
+        cluster.stop(node);
+        cluster.start(node);
+        cluster.wait_for("ready", 3 + roll);
+    }
+    let events = cluster.finish();
+
+    let of = |kind: &'static str| events.iter().filter(move |event| event.words[0] == kind);
+    let acknowledged: u64 = of("answered").map(Event::number).sum();
+    println!("{acknowledged} writes were acknowledged by {} leaders", of("leading").count());
+    assert_eq!(of("uncertain").next().map(|event| &event.words), None);
+    assert!(acknowledged > 0);
+    assert_eq!(std::fs::read_to_string(file).expect("it was saved"), acknowledged.to_string());
 }
 
 fn restart_in_turn(restarts: usize) {
@@ -117,6 +153,8 @@ impl Event {
 
 struct Cluster {
     identities: TempDir,
+    /// Set if the nodes run the ledger, and not the service of the guide.
+    ledger: Option<PathBuf>,
     addresses: [SocketAddr; 3],
     nodes: [Option<Node>; 3],
     sender: Sender<Event>,
@@ -142,7 +180,15 @@ impl Cluster {
         let addresses = sockets.map(|socket| socket.local_addr().expect("it is bound"));
 
         let (sender, receiver) = mpsc::channel();
-        Self { identities, addresses, nodes: [None, None, None], sender, receiver, events: Vec::new() }
+        Self {
+            identities,
+            ledger: None,
+            addresses,
+            nodes: [None, None, None],
+            sender,
+            receiver,
+            events: Vec::new(),
+        }
     }
 
     fn start(&mut self, node: usize) {
@@ -153,6 +199,7 @@ impl Cluster {
                 "--nocapture",
             ])
             .env(IS_NODE, "1")
+            .envs(self.ledger.iter().map(|file| (ledger::FILE, file)))
             .env("REGATTA_IDENTITY", self.identities.path().join(NODES[node]))
             .env("REGATTA_ADDRESS", self.addresses[node].to_string())
             .env("REGATTA_SEEDS", self.addresses.map(|address| address.to_string()).join(","))

@@ -34,7 +34,7 @@ pub(crate) fn now() -> u128 {
     SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_micros()
 }
 
-fn tell(event: &str) {
+pub(crate) fn tell(event: &str) {
     println!("\nevent {} {event}", now());
 }
 

@@ -59,7 +59,9 @@ pub enum SpawnRefusal {
     #[error("access denied")]
     Denied,
     /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node or its runtime is shutting down.
-    #[error("it is leaving, or the rate limit or the quota of processes is exceeded; try again later")]
+    #[error(
+        "it is joining or leaving, or the rate limit or the quota of processes is exceeded; try again later"
+    )]
     Limited,
     /// The factory of a server cannot read its arguments.
     #[error("the factory rejected its arguments: {}", .0.escape_debug())]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::Pid;
+use serde::Serialize;
 use thiserror::Error;
 
 use super::attach::RemoteProcess;
@@ -15,11 +16,12 @@ use super::error::{BindError, SpawnError};
 use super::life::discovery::{Discovery, StaticSeeds};
 use super::life::rejoin::rejoin;
 use super::node::{ClusterNode, MemberInfo};
-use super::spawn::{RemoteChild, SpawnRemote};
+use super::spawn::{Factory, RemoteChild, SpawnRemote};
 use super::trust::{Identity, IdentitySummary, SetIdentityError};
 use crate::actor::{Runtime, SendError};
 use crate::attach::{Attach, AttachError};
 use crate::net::PathKind;
+use crate::server::{Server, ServerRef};
 
 /// Why a client did not connect.
 #[derive(Error)]
@@ -208,6 +210,20 @@ impl ClusterClient {
     /// [`SendError`]. The message was not sent.
     pub async fn send_global(&self, name: &str, payload: &[u8]) -> Result<(), SendError> {
         self.node.send_global(name, payload).await
+    }
+
+    /// [`ClusterNode::start_on`].
+    ///
+    /// # Errors
+    /// [`SpawnError`].
+    pub async fn start_on<S: Server, A: Serialize>(
+        &self,
+        node: &str,
+        factory: Factory<S, A>,
+        global: Option<&str>,
+        args: &A,
+    ) -> Result<ServerRef<S>, SpawnError> {
+        self.node.start_on(node, factory, global, args).await
     }
 
     /// [`ClusterNode::spawn_remote_with`].

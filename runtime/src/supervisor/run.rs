@@ -258,6 +258,7 @@ impl Supervisor {
 
     /// Whether the child still waits, after a start that has not succeeded.
     fn may_wait(&mut self, key: Key, wait: Wait, ctx: &Context) -> bool {
+        let wait = if wait == Wait::No && self.may_be_ahead(key) { Wait::Bounded } else { wait };
         let child = self.children.find_mut(key).expect("the key is that of a child");
         let now = ctx.runtime().clock().now();
         match wait {
@@ -268,6 +269,14 @@ impl Supervisor {
                 true
             }
         }
+    }
+
+    /// Whether the child has waited, and an earlier one still does. Another node stops its children latest first, so the earlier
+    /// child, which this one may need, can be on its way out there.
+    fn may_be_ahead(&self, key: Key) -> bool {
+        let mut earlier = self.children.iter().take_while(|(other, _)| *other < key);
+        self.children.find(key).is_some_and(|child| child.awaits.is_some())
+            && earlier.any(|(_, child)| child.awaits.is_some())
     }
 
     fn start_later(&mut self, key: Key, cause: StartError, ctx: &Context) {

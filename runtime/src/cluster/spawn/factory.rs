@@ -11,7 +11,7 @@ use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
 
-use crate::actor::cell::IS_SUPERVISOR;
+use crate::actor::cell::{ENDS_WITH_NODE, IS_SUPERVISOR};
 use crate::actor::registry::GlobalUse;
 use crate::actor::{ProcessHandle, Runtime, current, foreign};
 use crate::cluster::access::Child;
@@ -169,7 +169,9 @@ impl Core {
     /// Spawns the child, with its parent. It is held at its first poll.
     fn make_child(&self, peer: Option<&Spawner>, order: &SpawnOrder) -> Result<Made, SpawnRefusal> {
         let request = &order.request;
-        if self.is_stopping() {
+        // A global start would wait for this node's peers, and hold up a supervisor that can try another node.
+        let would_wait = order.is_supervised && request.register.is_some() && !self.life.has_joined.get();
+        if self.is_stopping() || would_wait {
             return Err(SpawnRefusal::Limited);
         }
         let factory = self.factories.find(request.factory.as_str()).ok_or(SpawnRefusal::NoFactory)?;
@@ -269,7 +271,12 @@ impl Core {
         let clock = self.runtime.clock();
         let until = clock.now() + order.request.deadline.min(NEVER) / 2;
         let left = || until.saturating_duration_since(clock.now());
-        match self.compete_for(name, made.pid, GlobalUse::Registered, left).await {
+        let mut usage = GlobalUse::Registered;
+        if let Some(server) = &made.server {
+            server.process.cell.set(ENDS_WITH_NODE);
+            usage = GlobalUse::Essential;
+        }
+        match self.compete_for(name, made.pid, usage, left).await {
             Ok(holder) if holder == made.pid => {}
             // The child has ended at once, as its link or monitor will say.
             Err(RegisterGlobalError::NoProc) if made.is_new => {}

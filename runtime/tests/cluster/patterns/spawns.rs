@@ -123,3 +123,20 @@ fn of_three_spawns_under_one_name_one_runs() {
         assert_eq!(counts.iter().map(|it| it.started.load(SeqCst)).sum::<usize>(), 1);
     });
 }
+
+#[test]
+fn a_client_starts_a_server_and_calls_it_by_its_name_at_once() {
+    each_setting(|caller| async move {
+        // Each client has a runtime and a socket of its own.
+        if !caller.meet().await {
+            return;
+        }
+        caller.worker(&caller.b, Naming::Started).offer();
+        let seed = caller.b.local_addr().expect("it runs");
+        let client = ClusterClient::connect([seed], &caller.identity).await.expect("it connects");
+
+        client.start_on("b", factory(&caller.name), Some(&caller.name), &()).await.expect("it starts");
+        let by_name = ServerRef::<Worker>::global(&caller.name).expect("a name");
+        assert_eq!(client.runtime().call(&by_name, ()).await, Ok(()));
+    });
+}

@@ -23,6 +23,7 @@ pub(super) struct Caller {
     pub(super) a: ClusterNode,
     pub(super) b: ClusterNode,
     pub(super) c: ClusterNode,
+    pub(super) identity: Identity,
     /// No other caller uses it.
     pub(super) name: String,
     all: Arc<Barrier>,
@@ -69,7 +70,15 @@ async fn run_callers(pattern: &dyn Fn(Caller) -> Body, count: usize) {
     let spawn = |number| {
         let name = format!("name-{number}");
         a.runtime().spawn(|ctx| {
-            pattern(Caller { ctx, a: a.clone(), b: b.clone(), c: c.clone(), name, all: all.clone() })
+            pattern(Caller {
+                ctx,
+                a: a.clone(),
+                b: b.clone(),
+                c: c.clone(),
+                identity: identity.clone(),
+                name,
+                all: all.clone(),
+            })
         })
     };
     for caller in Vec::from_iter((0..count).map(spawn)) {

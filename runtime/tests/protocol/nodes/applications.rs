@@ -24,6 +24,9 @@ struct Part {
     count: u64,
     /// A global server that `terminate` calls.
     needs: Option<&'static str>,
+    /// A global server without which `init` fails.
+    starts_after: Option<&'static str>,
+    terminate_time: Duration,
     /// A supervisor that `init` starts with a link.
     pool: Option<SupervisorSpec>,
 }
@@ -36,6 +39,8 @@ impl Part {
             saved: Arc::default(),
             count: 0,
             needs: None,
+            starts_after: None,
+            terminate_time: ms(100),
             pool: None,
         }
     }
@@ -60,6 +65,9 @@ impl Server for Part {
         if let Some(pool) = part.pool.clone() {
             ctx.start_link::<Supervisor>(pool).await.expect("the pool starts");
         }
+        if let Some(other) = part.starts_after {
+            ctx.call(&global(other), ()).await.map_err(|error| ExitReason::custom(error.to_string()))?;
+        }
         part.diary.push(format!("+{}", part.name));
         Ok(Self { count: part.saved.load(SeqCst), ..part })
     }
@@ -75,7 +83,7 @@ impl Server for Part {
     }
 
     async fn terminate(&mut self, _: &ExitReason, ctx: &mut Context) {
-        sleep(ms(100)).await;
+        sleep(self.terminate_time).await;
         if let Some(other) = self.needs {
             ctx.call(&global(other), ()).await.expect("the other server still runs");
         }
@@ -86,6 +94,14 @@ impl Server for Part {
 
 fn global(name: &str) -> ServerRef<Part> {
     ServerRef::global(name).expect("a name")
+}
+
+const PART: Factory<Part, ()> = Factory::new("part");
+
+/// Offers a part that has the name of its node.
+fn offer(node: &ClusterNode, diary: &Log<String>) {
+    let part = Part::new(node.name(), diary);
+    node.offer_server(PART, ServerOptions::default(), move |()| part.clone());
 }
 
 fn tree(strategy: Strategy, children: impl IntoIterator<Item = ChildSpec>) -> SupervisorSpec {
@@ -174,6 +190,55 @@ fn rolls_of_a_store_and_a_leader_lose_no_acknowledged_write() {
             assert_eq!(saved.load(SeqCst), acknowledged.load(SeqCst));
         });
     }
+}
+
+#[test]
+fn a_stand_by_whose_child_needs_an_earlier_one_survives_a_slow_hand_over() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        let store = Part { terminate_time: ms(2_000), ..Part::new("store", &diary) };
+        let front = Part { starts_after: Some("store"), ..Part::new("front", &diary) };
+        let spec = tree(Strategy::OneForOne, [store.global(), front.global()]);
+        for node in [&there, &here] {
+            start(node, spec.clone()).await;
+        }
+        diary.take();
+
+        there.leave(LONG).await;
+        sleep(ms(1_500)).await;
+        assert_eq!(diary.take(), ["-front", "-store", "+store", "+front"]);
+    });
+}
+
+#[test]
+fn a_remote_global_child_passes_over_a_node_that_has_not_found_its_peers() {
+    seeded(async |_, world| {
+        let here = world.node("here");
+        let early = world.node_with("early", |it| it.expect_nodes(7));
+        connect(&here, &early).await;
+        let diary = Log::default();
+        offer(&here, &diary);
+        offer(&early, &diary);
+
+        let child = here.remote_server("part", ["early", "here"], PART, Some("part"), &());
+        start(&here, tree(Strategy::OneForOne, [child.expect("it has no arguments")])).await;
+        assert_eq!(diary.take(), ["+here"]);
+    });
+}
+
+#[test]
+fn a_server_that_is_spawned_under_a_global_name_stops_before_its_node_has_left() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        offer(&there, &diary);
+        let options = regatta::SpawnRemote { register: Some("part".to_owned()), ..Default::default() };
+        here.spawn_remote_with("there", "part", Vec::new(), options).await.expect("it is spawned");
+
+        there.leave(LONG).await;
+        assert_eq!(diary.take(), ["+there", "-there"]);
+    });
 }
 
 #[test]

@@ -411,13 +411,13 @@ impl ProcessCell {
         None
     }
 
-    /// Whether a link, a monitor or a `join` will tell anything of the end of the process.
-    pub(crate) fn is_observed(&self) -> bool {
+    /// Whether a monitor or a `join` waits for the end of the process, and the processes that it is linked to.
+    pub(super) fn observers(&self) -> (bool, Vec<Pid>) {
         let mut state = self.lock();
-        let is_related = state
-            .relations_if_any()
-            .is_some_and(|my| my.links.values().any(|link| *link == Link::Active) || !my.watchers.is_empty());
-        is_related || !state.joiners.is_empty()
+        let is_joined = !state.joiners.is_empty();
+        let Some(my) = state.relations_if_any() else { return (is_joined, Vec::new()) };
+        let linked = my.links.iter().filter(|(_, link)| **link == Link::Active).map(|(pid, _)| *pid);
+        (is_joined || !my.watchers.is_empty(), linked.collect())
     }
 
     /// Removes the waker that [`join`](Self::join) has registered under `key`.

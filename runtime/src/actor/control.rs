@@ -154,7 +154,7 @@ impl Runtime {
 
     /// Ends all processes and tasks of the runtime, in this order:
     ///
-    /// 1. The top-level supervisors stop one after the other, the latest first. Each stops its children in its own order.
+    /// 1. The top-level supervisors and global servers stop, the latest first. Each supervisor stops its children in its own order.
     /// 2. [Unique servers](crate::ClusterNode::run_unique_server) are stopped, and waited for during up to half of the
     ///    remaining time. Then all remaining processes get an exit signal with [`ExitReason::Shutdown`], at which a server
     ///    runs `terminate`.
@@ -175,7 +175,8 @@ impl Runtime {
         let begun = tokio::time::Instant::now();
         let asked = self.inner.table.len() as u64;
         let in_order = async {
-            self.stop_roots(Roots::Supervisors).await;
+            self.stop_roots(Roots::All, || tokio::time::sleep(grace.saturating_sub(begun.elapsed()) / 2))
+                .await;
             // A slow server must leave time for the others.
             let share = grace.saturating_sub(begun.elapsed()) / 2;
             let _late = tokio::time::timeout(share, self.stop_unique_servers()).await;

@@ -116,7 +116,7 @@ pub(crate) mod tests;
 pub mod timers;
 pub(crate) mod trace;
 pub(crate) mod typed_message;
-mod wind_down;
+pub(crate) mod wind_down;
 
 mod deliver;
 pub mod remote;

@@ -13,6 +13,7 @@ use super::message_kind::Summary;
 use super::monitors;
 use super::runtime::Runtime;
 use super::typed_message::{Encoded, TypedMessage};
+use super::wind_down::Servers;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
 /// An encoded request. If it is dropped without a reply, its caller gets an error.
@@ -23,6 +24,8 @@ pub(crate) struct RemoteRequest {
     /// The reference of the call. 0 for a cast, and after the reply.
     reference: AtomicU64,
     pub(crate) body: Encoded,
+    /// Where it is counted. A server can get its global name while it has requests.
+    counted_for: Servers,
 }
 
 impl RemoteRequest {
@@ -33,8 +36,9 @@ impl RemoteRequest {
         body: Encoded,
     ) -> Self {
         let reference = AtomicU64::new(reference.map_or(0, Reference::raw));
-        server.runtime().inner.intake.begin();
-        Self { server, from, reference, body }
+        let counted_for = Servers::of(&server);
+        server.runtime().inner.intake.begin(counted_for);
+        Self { server, from, reference, body, counted_for }
     }
 
     /// Whether the caller waits for a reply.
@@ -143,6 +147,7 @@ impl TypedMessage for RemoteRequest {
         // A panic may be about to end the server.
         let server_ends = self.server.has(ENDING | STOP) || std::thread::panicking();
         if why == ReplyError::NoReply && server_ends {
+            self.runtime().inner.intake.note_server_ended_in_call();
             self.reply_with_exit_reason(reference);
         } else {
             let _lost = self.send(reference, Err(why), None);
@@ -155,6 +160,6 @@ impl Drop for RemoteRequest {
         if self.is_call() {
             self.unanswered(ReplyError::NoReply);
         }
-        self.server.runtime().inner.intake.end();
+        self.server.runtime().inner.intake.end(self.counted_for);
     }
 }

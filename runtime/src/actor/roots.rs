@@ -3,12 +3,13 @@
 //! A *root* is a supervisor, a global server or the child of another node's supervisor that has no such process above it. What
 //! is started later may depend on what runs already, so roots stop latest first, as the applications of OTP do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
-use super::cell::{ENDS_WITH_NODE, HAS_STARTED, IS_SERVER, IS_SUPERVISOR, ProcessCell};
+use super::cell::{ENDS_WITH_NODE, HAS_STARTED, IS_SERVER, IS_SUPERVISOR, ProcessCell, TRAPS_EXITS};
 use super::process::ProcessHandle;
 use super::relations::Link;
 use super::runtime::Runtime;
@@ -20,13 +21,13 @@ pub(crate) enum Roots {
     /// Those with a server that another node will take over, and all later ones.
     ToHandOver,
     All,
-    /// The supervisors alone.
-    Supervisors,
 }
 
 impl Runtime {
     /// Stops roots, and returns when none is left that ran at the call.
-    pub(crate) async fn stop_roots(&self, which: Roots) {
+    ///
+    /// No supervisor here limits the time of a root that is a server. When `impatience` ends, the earlier roots stop beside it.
+    pub(crate) async fn stop_roots<F: Future>(&self, which: Roots, impatience: impl Fn() -> F) {
         if planted!(LeaveSkipsSupervisors) {
             let mut servers = Vec::new();
             self.inner
@@ -36,12 +37,13 @@ impl Runtime {
         }
 
         let last = self.inner.table.reserved();
+        let mut late = BTreeMap::new();
         // A root may leave processes behind that are roots from then on.
         loop {
             let mut roots = self.roots(which);
-            roots.retain(|root| root.serial() <= last);
+            roots.retain(|root| root.serial() <= last && !late.contains_key(&root.serial()));
             if roots.is_empty() {
-                return;
+                break;
             }
 
             // A thousand rooms must not wait for each other, so servers between two supervisors stop together.
@@ -51,16 +53,25 @@ impl Runtime {
             for batch in roots.chunk_by(together).rev() {
                 let batch = Vec::from_iter(batch.iter().map(|cell| ProcessHandle { cell: cell.clone() }));
                 batch.iter().for_each(|root| self.ask_to_end(root, ExitReason::Shutdown));
-                for root in batch {
-                    root.join().await;
+                tokio::select! {
+                    biased;
+                    () = join_all(&batch) => {}
+                    _ = impatience(), if !batch[0].cell.has(IS_SUPERVISOR) => {
+                        late.extend(batch.iter().map(|root| (root.pid().serial(), root.clone())));
+                    }
                 }
             }
+        }
+
+        // Otherwise the earlier roots are still to be stopped.
+        if which == Roots::All {
+            join_all(late.values()).await;
         }
     }
 
     /// In the order of their start.
     pub(crate) fn roots(&self, which: Roots) -> Vec<Arc<ProcessCell>> {
-        let kinds = if which == Roots::Supervisors { IS_SUPERVISOR } else { IS_SUPERVISOR | ENDS_WITH_NODE };
+        let kinds = IS_SUPERVISOR | ENDS_WITH_NODE;
         let mut roots = BTreeMap::new();
         let mut first_to_hand_over = u64::MAX;
         self.inner.table.scan(|_, cell| cell.has(kinds), &mut |cell| {
@@ -105,11 +116,44 @@ impl Runtime {
         }
     }
 
+    /// Whether anything but the processes in `below` will learn that a supervisor has failed, and can act on that. A linked process
+    /// that does not trap exits only passes the failure on.
+    pub(crate) fn is_observed(
+        &self,
+        supervisor: &Arc<ProcessCell>,
+        below: impl Iterator<Item = Pid>,
+    ) -> bool {
+        let mut seen: BTreeSet<Pid> = below.chain([supervisor.pid()]).collect();
+        let mut ending = vec![supervisor.clone()];
+        while let Some(cell) = ending.pop() {
+            let (is_watched, linked) = cell.observers();
+            if is_watched {
+                return true;
+            }
+            for pid in linked.into_iter().filter(|pid| seen.insert(*pid)) {
+                match self.local(pid) {
+                    // A server ends with its parent, even if it traps exits.
+                    Some(other) if other.has(IS_SERVER) && self.parent(&other) == Some(cell.pid()) => {}
+                    Some(other) if !other.has(TRAPS_EXITS) => ending.push(other),
+                    None if self.is_here(pid) => {}
+                    _ => return true,
+                }
+            }
+        }
+        false
+    }
+
     /// A parent on this node whose end would reach the process.
     fn linked_parent(&self, cell: &Arc<ProcessCell>) -> Option<Arc<ProcessCell>> {
         // A parent is older than its child, which also ends every walk upwards.
         let parent =
             self.parent(cell).filter(|parent| parent.serial() < cell.serial() && links::has(cell, *parent));
         self.local(parent?)
+    }
+}
+
+async fn join_all<'a>(processes: impl IntoIterator<Item = &'a ProcessHandle>) {
+    for process in processes {
+        process.join().await;
     }
 }

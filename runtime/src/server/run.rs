@@ -101,15 +101,20 @@ pub(super) async fn serve<S: Server>(
 /// Registers the names and creates the server. The names come first, so that a server whose name is taken does
 /// nothing else.
 async fn begin<S: Server>(ctx: &mut Context, args: S::Args, names: Names) -> Result<S, StartFailure> {
+    let is_global = names.global.is_some();
+    if let Some(name) = names.global {
+        global::register(ctx, name).await?;
+    }
     if let Some(name) = names.local {
-        ctx.register(name).map_err(|error| match error {
+        ctx.register(&name).map_err(|error| match error {
+            // A caller would take that process for the holder of the global name.
+            RegisterError::Taken { by } if is_global => {
+                StartError::Init(ExitReason::custom(format!("the local name `{name}` is taken by {by}")))
+            }
             RegisterError::Taken { by } => StartError::Taken { by },
             RegisterError::BadName => StartError::BadName,
             RegisterError::NoProc => StartError::Init(ExitReason::NoProc),
         })?;
-    }
-    if let Some(name) = names.global {
-        global::register(ctx, name).await?;
     }
 
     ctx.cell().set(IN_INIT);

@@ -108,7 +108,8 @@ impl Runtime {
         let (started, outcome) = oneshot::channel();
         let process = self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| {
             // The name works as soon as the spawn returns. If that fails, the process tries again and reports the error.
-            let local = name.filter(|name| ctx.register(name).is_err());
+            // A server with a global name must win that first.
+            let local = name.filter(|name| global.is_some() || ctx.register(name).is_err());
             run::serve::<S>(ctx, args, Names { local, global }, started)
         });
         StartingServer { process, outcome }

@@ -14,8 +14,8 @@ use super::intensity::Intensity;
 use super::spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};
 use super::stopping::{StoppingChild, StoppingChildren};
 use super::strategy::{self, Plan};
-use crate::actor::cell::IS_SUPERVISOR;
-use crate::actor::{Context, Received, foreign};
+use crate::actor::cell::{IS_SUPERVISOR, STOP};
+use crate::actor::{Context, ProcessHandle, Received, foreign};
 use crate::server::{LocalOnly, Next, ReplyTo, Server, StartError, StartFailure, Wait};
 
 /// A process that starts other processes and restarts them when they end.
@@ -58,6 +58,8 @@ pub struct Supervisor {
     children: Children,
     /// Why it gives up, once it does.
     failure: Option<String>,
+    /// Its own process, from the end of `init` until the end of `terminate`.
+    running: Option<ProcessHandle>,
 }
 
 /// A supervisor sends this to itself, to try a failed start again.
@@ -83,6 +85,7 @@ impl Server for Supervisor {
             intensity: Intensity::new(restarts_max, within),
             children: Children::new(strategy != Strategy::Dynamic),
             failure: None,
+            running: None,
         };
         let failed = |id: &str, error: &dyn Display| {
             ExitReason::custom(format!("child {id:?} did not start: {error}"))
@@ -99,6 +102,7 @@ impl Server for Supervisor {
             let id = this.children.find(key).map_or("", |child| &child.spec.id);
             return Err(failed(id, &error));
         }
+        this.running = Some(ProcessHandle { cell: ctx.cell().clone() });
         Ok(this)
     }
 
@@ -166,16 +170,42 @@ impl Server for Supervisor {
 
     async fn terminate(&mut self, _: &ExitReason, ctx: &mut Context) {
         self.stop_all(ctx).await;
-        // Its children are unlinked by now.
-        if let Some(failure) = self.failure.take().filter(|_| !ctx.cell().is_observed())
-            && let Some(node) = ctx.runtime().remote()
+        if let Some(failure) = self.failure.take() {
+            self.fail_node(failure);
+        }
+        self.running = None;
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        // A kill skips `terminate`.
+        if let Some(cell) = self
+            .running
+            .as_ref()
+            .map(|it| &it.cell)
+            .filter(|cell| cell.has(STOP) && !cell.runtime().is_closing())
         {
-            node.application_failed(failure);
+            self.fail_node(format!("the supervisor {} was killed; restart the node", cell.pid()));
         }
     }
 }
 
 impl Supervisor {
+    /// Fails the node, unless something can take this supervisor's place.
+    fn fail_node(&self, cause: String) {
+        let Some(ProcessHandle { cell }) = &self.running else { return };
+        let children = self.children.iter().filter_map(|(_, child)| match child.state {
+            ChildState::Running(pid) => Some(pid),
+            ChildState::Restarting | ChildState::Stopped => None,
+        });
+        if let Some(node) = cell.runtime().remote()
+            && !cell.runtime().is_observed(cell, children)
+        {
+            node.application_failed(cause);
+        }
+    }
+
     /// Restarts what must be restarted after a child has ended or failed to start.
     async fn ended(&mut self, key: Key, reason: &ExitReason, has_failed: bool, ctx: &mut Context) -> Next {
         let (keys, members) = match self.strategy {

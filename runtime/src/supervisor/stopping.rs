@@ -43,6 +43,13 @@ impl StoppingChildren {
     /// Waits until all have ended, and kills those that are late. Everything else that arrives stays in the
     /// mailbox.
     pub(super) async fn wait(mut self, ctx: &mut Context) {
+        let runtime = ctx.runtime();
+        let _remote_stop = self
+            .children
+            .values()
+            .any(|child| !runtime.is_here(child.pid))
+            .then(|| runtime.begin_remote_stop());
+
         let mut exited = BTreeSet::new();
         while !self.children.is_empty() {
             let Some(child) = self.next(ctx).await else {

@@ -282,6 +282,9 @@ impl Engine {
         if peer.is_client() {
             connection.client_claims = self.names.copy_count(peer);
         }
+        if let Some(held) = connection.names_exchanges.held.filter(|_| is_complete) {
+            self.handle_names_exchange(now, connection, held, host);
+        }
         if is_complete && !std::mem::replace(&mut connection.is_introduced, true) {
             host.event(Event::Introduced);
         }

@@ -24,6 +24,8 @@ pub(super) struct NamesExchanges {
     pub(super) is_due: bool,
     /// The calls of the latest questions, oldest first. The last one asked the question `counts.asked`.
     waiting: VecDeque<u64>,
+    /// The peer's latest message, while a rate limit delays claims that came before it.
+    pub(super) held: Option<NamesExchange>,
 }
 
 impl Engine {
@@ -83,7 +85,14 @@ impl Engine {
         theirs: NamesExchange,
         host: &mut impl Host,
     ) {
+        // Otherwise both nodes would take each other's claims for known.
+        if self.names.has_delayed_claims(connection.peer_id()) {
+            connection.names_exchanges.held = Some(theirs);
+            return;
+        }
+
         let exchanges = &mut connection.names_exchanges;
+        exchanges.held = None;
         if theirs.asked > exchanges.counts.answered {
             exchanges.counts.answered = theirs.asked;
             exchanges.is_due = true;

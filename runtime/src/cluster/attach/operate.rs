@@ -13,7 +13,6 @@ use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, describe};
 use super::serve::{Body, ready};
 use crate::actor::foreign;
-use crate::actor::registry::GlobalUse;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::Encoded;
 use crate::attach::{Action, Forget, JsonCall, Operate, Operated, Target};
@@ -160,10 +159,11 @@ impl Core {
         if request.dry_run {
             return Ok(ready(&Operated::default()));
         }
-        let Made { pid: child, is_new, .. } = self
+        let made = self
             .call_factory(factory, ServerOrder::Spawn { json: &request.payload })
             .map_err(|error| error.to_string())?;
-        let named = name.map_or(Ok(()), |name| self.register_global(name, child, GlobalUse::Registered));
+        let Made { pid: child, is_new, .. } = made;
+        let named = name.map_or(Ok(()), |name| self.register_global(name, child, made.prepare_for_name()));
         if named.is_err() && is_new {
             self.runtime.kill(child);
         }

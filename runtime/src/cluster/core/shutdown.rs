@@ -58,9 +58,13 @@ impl Core {
 
     /// Stops applications and global servers, but does not wait beyond `until`. Returns whether they have ended.
     pub(crate) async fn stop_roots(&self, which: Roots, until: Instant) -> bool {
+        let impatience = || {
+            let left = until.saturating_duration_since(self.runtime.clock().now());
+            self.sleep_until(until - UNIQUE_GRACE.min(left / 2))
+        };
         tokio::select! {
             biased;
-            () = self.runtime.stop_roots(which) => return true,
+            () = self.runtime.stop_roots(which, impatience) => return true,
             () = self.reached(Stage::Closing) => {}
             () = self.sleep_until(until) => {}
         }

@@ -10,6 +10,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use crate::actor::roots::Roots;
+use crate::actor::wind_down::Servers;
 use crate::cluster::core::{Core, UNIQUE_GRACE};
 use crate::cluster::node::ClusterNode;
 use crate::cluster::state::life::Stage;
@@ -20,13 +21,13 @@ use crate::cluster::state::life::Stage;
 pub struct LeaveReport {
     /// Unique processes and [global servers](crate::Runtime::start_global) that were killed at the deadline.
     pub unique_killed: usize,
-    /// Calls from and to other nodes that had no reply by then. Their callers get an error.
+    /// Calls from and to other nodes that had no reply by then, or whose server stopped without a reply. Their callers get an error.
     pub calls_unanswered: usize,
     /// Whether processes still had work then, or applications had not stopped.
     pub was_busy: bool,
 }
 
-/// A supervisor has given up, and nothing linked to it, monitored it or joined it. The text names it and its child.
+/// A supervisor has given up or was killed, and nothing could act on that. The text names the supervisor and the cause.
 #[derive(Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct ApplicationFailed(String);
@@ -52,8 +53,9 @@ impl ClusterNode {
     /// 1. The node is no longer [ready](Self::ready). It refuses spawns, and its processes leave their groups.
     /// 2. Its [unique processes](Self::run_unique) end. The node serves calls meanwhile, and for half a second, so that peers
     ///    have seen the first step.
-    /// 3. Its supervision trees and [global servers](crate::Runtime::start_global) stop, the latest first, until no server is left
-    ///    that another node takes over. If there was one, peers get another half second to see that.
+    /// 3. If it has [global servers](crate::Runtime::start_global) or children of other nodes, it first answers the calls that it has
+    ///    taken. Then its supervision trees and such servers stop, the latest first, until no server is left that another node
+    ///    takes over. Peers get another half second to see that.
     /// 4. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
     ///    The node waits until no call is in flight and no process has work.
     /// 5. The remaining trees stop. Step 4 leaves them 5 s, or half of its own time if that is less.
@@ -190,20 +192,29 @@ impl Core {
         };
         self.pause_until((begun + NOTICE).min(leaving_time(begun, NOTICE))).await;
         if !self.runtime.roots(Roots::ToHandOver).is_empty() {
+            // A server that stops answers the calls in its mailbox, but not those whose reply it has deferred.
+            for servers in [Servers::Own, Servers::ToHandOver] {
+                self.runtime.refuse_remote_calls(servers);
+                let is_drained = || self.runtime.requests_in_flight(servers) == 0;
+                self.comes_true(is_drained, leaving_time(clock.now(), UNIQUE_GRACE)).await;
+            }
             self.stop_roots(Roots::ToHandOver, until).await;
             // A call under one of their names may still be on its way. Its caller must get a refusal, and not a lost connection.
             let stopped = clock.now();
             self.pause_until((stopped + NOTICE).min(leaving_time(stopped, NOTICE))).await;
         }
 
-        self.runtime.refuse_remote_calls();
-        let is_idle = self.becomes_idle(leaving_time(clock.now(), UNIQUE_GRACE)).await;
+        self.runtime.refuse_remote_calls(Servers::Own);
+        self.runtime.refuse_remote_calls(Servers::ToHandOver);
+        let is_idle =
+            self.comes_true(|| self.runtime.is_idle(), leaving_time(clock.now(), UNIQUE_GRACE)).await;
         let has_stopped = self.stop_roots(Roots::All, until).await;
         // The work may have been that of a tree.
-        let was_busy = !has_stopped || !is_idle && !self.becomes_idle(until).await;
+        let was_busy = !has_stopped || !is_idle && !self.comes_true(|| self.runtime.is_idle(), until).await;
 
-        let calls_unanswered = if was_busy { self.runtime.calls_in_flight() } else { 0 };
-        if was_busy {
+        let calls_unanswered =
+            self.runtime.calls_cut_off() + if was_busy { self.runtime.calls_in_flight() } else { 0 };
+        if was_busy || calls_unanswered > 0 {
             tracing::warn!(node = %self.id.name, calls_unanswered, "leaving although processes still have work");
         }
         LeaveReport {
@@ -213,12 +224,12 @@ impl Core {
         }
     }
 
-    async fn becomes_idle(&self, until: Instant) -> bool {
+    async fn comes_true(&self, condition: impl Fn() -> bool, until: Instant) -> bool {
         let mut pause = IDLE_PAUSE_MIN;
         loop {
             // Each time, because a restarted process joins again.
             self.runtime.leave_all_groups();
-            if self.runtime.is_idle() {
+            if condition() {
                 return true;
             }
 

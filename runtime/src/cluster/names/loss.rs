@@ -2,9 +2,13 @@
 //!
 //! The engine determines the loser, and withdraws its claim. What follows is done here, without the engine's lock.
 
+use std::time::Duration;
+
 use regatta_proto::reason::ExitReason;
 use regatta_proto::registry::{FencingToken, Owner};
 
+use crate::actor::ProcessHandle;
+use crate::actor::cell::{IS_SERVER, IS_SUPERVISOR};
 use crate::actor::registry::GlobalUse;
 use crate::cluster::core::Core;
 use crate::cluster::state::work::Loss;
@@ -40,7 +44,29 @@ impl Core {
             self.runtime.ask_to_end(&process, ExitReason::name_lost());
             // A suspended process would never read the request.
             self.runtime.resume(loss.pid);
+            // A supervisor limits the time of its children.
+            if process.cell.has(IS_SERVER) && !process.cell.has(IS_SUPERVISOR) {
+                self.kill_if_stuck(process);
+            }
         }
         true
     }
+
+    /// Until a loser has ended, its supervisor cannot stand by for the name.
+    fn kill_if_stuck(&self, loser: ProcessHandle) {
+        let overdue = self.sleep_until(self.runtime.clock().now() + LOSER_ENDS_WITHIN);
+        self.run_boxed(Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = loser.join() => {}
+                () = overdue => {
+                    tracing::warn!(pid = %loser.pid(), "a server that has lost its name did not end in time and is killed");
+                    loser.kill();
+                }
+            }
+        }));
+    }
 }
+
+/// Several times the default that a supervisor gives, because the spec of a child may allow more.
+const LOSER_ENDS_WITHIN: Duration = Duration::from_secs(30);

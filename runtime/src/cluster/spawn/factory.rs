@@ -66,6 +66,15 @@ pub(crate) struct Made {
     pub(super) server: Option<StartingServer>,
 }
 
+impl Made {
+    /// What a global name is to mean to the process. A new server then ends before its node does, as if it were started under it.
+    pub(crate) fn prepare_for_name(&self) -> GlobalUse {
+        let Some(server) = &self.server else { return GlobalUse::Registered };
+        server.process.cell.set(ENDS_WITH_NODE);
+        GlobalUse::Essential
+    }
+}
+
 impl Core {
     /// Runs a factory for a peer and replies.
     pub(crate) fn spawn_for_peer(&self, peer: Spawner, order: SpawnOrder) {
@@ -271,12 +280,7 @@ impl Core {
         let clock = self.runtime.clock();
         let until = clock.now() + order.request.deadline.min(NEVER) / 2;
         let left = || until.saturating_duration_since(clock.now());
-        let mut usage = GlobalUse::Registered;
-        if let Some(server) = &made.server {
-            server.process.cell.set(ENDS_WITH_NODE);
-            usage = GlobalUse::Essential;
-        }
-        match self.compete_for(name, made.pid, usage, left).await {
+        match self.compete_for(name, made.pid, made.prepare_for_name(), left).await {
             Ok(holder) if holder == made.pid => {}
             // The child has ended at once, as its link or monitor will say.
             Err(RegisterGlobalError::NoProc) if made.is_new => {}

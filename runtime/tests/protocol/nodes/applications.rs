@@ -11,7 +11,7 @@ use regatta::prelude::*;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::processes::{Log, Recorder};
-use super::world::{World, addr, calm, connect, ms, seeded};
+use super::world::{World, addr, assert_fails, calm, connect, ms, seeded};
 
 const LONG: Duration = Duration::from_secs(25);
 
@@ -27,6 +27,8 @@ struct Part {
     /// A global server without which `init` fails.
     starts_after: Option<&'static str>,
     terminate_time: Duration,
+    /// For how long it defers each reply.
+    reply_time: Option<Duration>,
     /// A supervisor that `init` starts with a link.
     pool: Option<SupervisorSpec>,
 }
@@ -41,6 +43,7 @@ impl Part {
             needs: None,
             starts_after: None,
             terminate_time: ms(100),
+            reply_time: None,
             pool: None,
         }
     }
@@ -72,9 +75,15 @@ impl Server for Part {
         Ok(Self { count: part.saved.load(SeqCst), ..part })
     }
 
-    async fn call(&mut self, (): (), caller: ReplyTo<Self>, _: &mut Context) -> Next {
+    async fn call(&mut self, (): (), caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
         self.count += 1;
-        caller.reply(());
+        match self.reply_time {
+            Some(time) => drop(ctx.spawn_link(move |_| async move {
+                sleep(time).await;
+                caller.reply(());
+            })),
+            None => caller.reply(()),
+        }
         Next::Continue
     }
 
@@ -238,6 +247,186 @@ fn a_server_that_is_spawned_under_a_global_name_stops_before_its_node_has_left()
 
         there.leave(LONG).await;
         assert_eq!(diary.take(), ["+there", "-there"]);
+    });
+}
+
+#[test]
+fn a_node_answers_deferred_calls_before_it_stops_their_trees_while_its_global_server_serves_on() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        let slow = |name, time| Part { reply_time: Some(ms(time)), ..Part::new(name, &diary) };
+        start(&there, tree(Strategy::OneForOne, [slow("leader", 700).global(), slow("own", 3_000).local()]))
+            .await;
+
+        let call = async |server: ServerRef<Part>, delay| {
+            sleep(ms(delay)).await;
+            here.runtime().call(&server, ()).await
+        };
+        let own = || ServerRef::on("there", "own").expect("names");
+        let (report, early, late, global) = tokio::join!(
+            there.leave(LONG),
+            call(own(), 0),
+            call(own(), 1_000),
+            call(global("leader"), 2_900)
+        );
+        assert_eq!([early, late, global], [Ok(()), Err(regatta::SendError::NoProc.into()), Ok(())]);
+        assert!(report.is_complete(), "{report:?}");
+    });
+}
+
+#[test]
+fn a_leave_reports_the_calls_that_it_has_had_to_cut_off() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let leader = Part { reply_time: Some(LONG), ..Part::new("leader", &Log::default()) };
+        start(&there, tree(Strategy::OneForOne, [leader.global()])).await;
+
+        let leader = global("leader");
+        let (report, reply) = tokio::join!(there.leave(ms(4_000)), here.runtime().call(&leader, ()));
+        assert_eq!((report.calls_unanswered, reply), (1, Err(CallError::Down(ExitReason::Shutdown))));
+    });
+}
+
+#[test]
+fn a_remote_child_can_still_call_the_leaving_node_of_its_supervisor() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        let part = Part { needs: Some("store"), ..Part::new("far", &diary) };
+        there.offer_server(PART, ServerOptions::default(), move |()| part.clone());
+        let far = here.remote_server("far", ["there"], PART, None, &()).expect("it has no arguments");
+        start(&here, tree(Strategy::RestForOne, [Part::new("store", &diary).global(), far])).await;
+        diary.take();
+
+        assert!(here.leave(LONG).await.is_complete());
+        assert_eq!(diary.take(), ["-far", "-store"]);
+    });
+}
+
+#[test]
+fn a_global_server_takes_its_place_among_the_trees_and_cannot_use_up_their_time() {
+    let ways_out: [fn(&ClusterNode); 2] = [
+        |node| drop(node.leave(ms(5_000))),
+        |node| {
+            let runtime = node.runtime().clone();
+            tokio::spawn(async move { runtime.shutdown().await });
+        },
+    ];
+    for (way_out, is_stuck) in ways_out.into_iter().flat_map(|way| [(way, false), (way, true)]) {
+        seeded(async |_, world| {
+            let node = world.node("alone");
+            let diary = Log::default();
+            start(&node, tree(Strategy::OneForOne, [Part::new("base", &diary).local()])).await;
+            let room =
+                Part { terminate_time: if is_stuck { LONG } else { ms(500) }, ..Part::new("room", &diary) };
+            node.runtime()
+                .start_global::<Part>("room", ServerOptions::default(), room)
+                .await
+                .expect("it starts");
+            diary.take();
+
+            way_out(&node);
+            sleep(ms(5_000)).await;
+            assert_eq!(diary.take(), if is_stuck { &["-base"][..] } else { &["-room", "-base"] });
+        });
+    }
+}
+
+#[test]
+fn a_loser_that_is_stuck_is_killed_so_that_its_supervisor_stands_by() {
+    seeded(async |_, world| {
+        let [first, second] = ["first", "second"].map(|name| world.node(name));
+        let diary = Log::default();
+        start(&first, tree(Strategy::OneForOne, [Part::new("leader", &diary).global()])).await;
+        calm().await;
+        let stuck = Part { terminate_time: 10 * LONG, ..Part::new("leader", &diary) };
+        start(&second, tree(Strategy::OneForOne, [stuck.global()])).await;
+
+        connect(&first, &second).await;
+        first.leave(LONG).await;
+        sleep(ms(30_000)).await;
+        assert_eq!(second.whereis_global("leader").as_deref(), Some("second"));
+    });
+}
+
+#[test]
+fn only_the_holder_of_the_global_name_is_named_by_a_global_start() {
+    seeded(async |_, world| {
+        let node = world.node("alone");
+        let part = Part::new("part", &Log::default());
+        let start =
+            |name| node.runtime().start_global::<Part>(name, ServerOptions::named("local"), part.clone());
+
+        let by = start("one").await.expect("it starts").pid().expect("a pid");
+        assert_eq!(start("one").await.err(), Some(regatta::server::StartError::Taken { by }));
+        assert_fails(start("two").await, "the local name `local` is taken");
+    });
+}
+
+#[test]
+fn a_supervisor_that_is_killed_fails_its_node_unless_something_can_act_on_that() {
+    for above in ["nothing", "a process", "a supervised process"] {
+        seeded(async |_, world| {
+            let node = world.node("alone");
+            let trapping = ChildSpec::process("trapping", |ctx| async move {
+                ctx.trap_exit(true);
+                std::future::pending::<()>().await;
+            });
+            let spec = tree(Strategy::OneForOne, [trapping]);
+            let inner = spec.clone();
+            let owner = move |ctx: Context| {
+                let spec = inner.clone();
+                async move {
+                    ctx.start_link_with::<Supervisor>(ServerOptions::named("top"), spec)
+                        .await
+                        .expect("it starts");
+                    std::future::pending::<()>().await;
+                }
+            };
+            match above {
+                "nothing" => {
+                    drop(node.runtime().spawn_server::<Supervisor>(ServerOptions::named("top"), spec));
+                }
+                "a process" => drop(node.runtime().spawn(owner)),
+                _ => {
+                    drop(start(&node, tree(Strategy::OneForOne, [ChildSpec::process("owner", owner)])).await);
+                }
+            }
+            assert!(node.ready().await.is_ready());
+
+            node.runtime().kill(node.runtime().whereis("top").expect("it runs"));
+            calm().await;
+            let readiness = node.readiness();
+            assert_eq!(
+                readiness.to_string().contains("was killed"),
+                above != "a supervised process",
+                "{above}: {readiness}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_rate_limit_on_claims_delays_starts_and_gives_no_name_two_owners() {
+    seeded(async |_, world| {
+        let acl = "grant = [{ peer = '*', verb = '*', target = '*' }]\nlimit = [{ peer = '*', claims_per_second = 5 }]";
+        let [here, there] =
+            ["here", "there"].map(|name| world.node_with(name, |it| it.acl(acl.parse().expect("an ACL"))));
+        connect(&here, &there).await;
+
+        let diary = Log::default();
+        for number in 0..20 {
+            let start = async |node: &ClusterNode| {
+                let part = Part::new("room", &diary);
+                node.runtime()
+                    .start_global::<Part>(format!("room/{number}"), ServerOptions::default(), part)
+                    .await
+                    .is_ok()
+            };
+            assert_eq!([start(&here).await, start(&there).await], [true, false]);
+        }
+        assert_eq!(diary.take().len(), 20);
     });
 }
 

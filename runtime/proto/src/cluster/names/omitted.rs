@@ -24,6 +24,11 @@ impl Names {
         changes
     }
 
+    /// Whether the copy lacks claims that this node may still accept.
+    pub(crate) fn has_delayed_claims(&self, peer: &NodeId) -> bool {
+        self.number(peer).is_some_and(|number| self.owner_state(number).omitted == Omitted::ForNow)
+    }
+
     /// The peers that have sent claims.
     pub(crate) fn claimants(&self) -> Vec<(NodeId, Principal)> {
         self.owners

@@ -411,13 +411,15 @@ impl ProcessCell {
         None
     }
 
-    /// Whether a monitor or a `join` waits for the end of the process, and the processes that it is linked to.
-    pub(super) fn observers(&self) -> (bool, Vec<Pid>) {
+    pub(super) fn observers(&self) -> Observers {
         let mut state = self.lock();
-        let is_joined = !state.joiners.is_empty();
-        let Some(my) = state.relations_if_any() else { return (is_joined, Vec::new()) };
-        let linked = my.links.iter().filter(|(_, link)| **link == Link::Active).map(|(pid, _)| *pid);
-        (is_joined || !my.watchers.is_empty(), linked.collect())
+        let mut all = Observers { is_joined: !state.joiners.is_empty(), ..Observers::default() };
+        if let Some(my) = state.relations_if_any() {
+            all.watchers.extend(my.watchers.iter().map(|(pid, _)| *pid));
+            all.linked
+                .extend(my.links.iter().filter(|(_, link)| **link == Link::Active).map(|(pid, _)| *pid));
+        }
+        all
     }
 
     /// Removes the waker that [`join`](Self::join) has registered under `key`.
@@ -425,6 +427,14 @@ impl ProcessCell {
         let waker = self.lock().joiners.remove(key);
         drop(waker);
     }
+}
+
+/// What learns of the end of a process.
+#[derive(Default)]
+pub(super) struct Observers {
+    pub(super) is_joined: bool,
+    pub(super) watchers: Vec<Pid>,
+    pub(super) linked: Vec<Pid>,
 }
 
 impl State {

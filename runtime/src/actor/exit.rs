@@ -17,6 +17,7 @@ use regatta_proto::signal::Signal;
 
 use super::abnormal_exit;
 use super::cell::{FinalState, HAS_STARTED, ProcessCell, State, TAKES_NO_REQUESTS, TRAPS_EXITS, Wakeup};
+use super::process::ProcessHandle;
 use super::received::Received;
 use super::relations::{Link, Relations};
 use super::runtime::Runtime;
@@ -171,5 +172,13 @@ fn fan_out(rt: &Runtime, cell: &Arc<ProcessCell>, relations: Relations, reason: 
         {
             relations.watchers.remove(&(me, reference));
         }
+    }
+}
+
+impl ProcessHandle {
+    /// Ends the process as a kill does, but with this reason.
+    pub(crate) fn kill_with(&self, reason: ExitReason) {
+        let wakeup = self.cell.lock().stop(&self.cell, reason);
+        wakeup.run();
     }
 }

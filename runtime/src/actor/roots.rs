@@ -9,7 +9,9 @@ use std::sync::Arc;
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
-use super::cell::{ENDS_WITH_NODE, HAS_STARTED, IS_SERVER, IS_SUPERVISOR, ProcessCell, TRAPS_EXITS};
+use super::cell::{
+    ENDS_WITH_NODE, HAS_STARTED, IS_SERVER, IS_SUPERVISOR, Observers, ProcessCell, TRAPS_EXITS,
+};
 use super::process::ProcessHandle;
 use super::relations::Link;
 use super::runtime::Runtime;
@@ -20,6 +22,8 @@ use super::{exit, links};
 pub(crate) enum Roots {
     /// Those with a server that another node will take over, and all later ones.
     ToHandOver,
+    /// Those that are later than all of these servers.
+    AfterHandOver,
     All,
 }
 
@@ -73,18 +77,22 @@ impl Runtime {
     pub(crate) fn roots(&self, which: Roots) -> Vec<Arc<ProcessCell>> {
         let kinds = IS_SUPERVISOR | ENDS_WITH_NODE;
         let mut roots = BTreeMap::new();
-        let mut first_to_hand_over = u64::MAX;
+        let mut to_hand_over = BTreeSet::new();
         self.inner.table.scan(|_, cell| cell.has(kinds), &mut |cell| {
             let ancestors =
                 std::iter::successors(self.linked_parent(&cell), |below| self.linked_parent(below));
             let root = ancestors.filter(|above| above.has(kinds)).last().unwrap_or_else(|| cell.clone());
             if cell.has(ENDS_WITH_NODE) && cell.has(IS_SERVER) {
-                first_to_hand_over = first_to_hand_over.min(root.serial());
+                to_hand_over.insert(root.serial());
             }
             roots.insert(root.serial(), root);
         });
 
-        let first = if which == Roots::ToHandOver { first_to_hand_over } else { 0 };
+        let first = match which {
+            Roots::ToHandOver => to_hand_over.first().copied().unwrap_or(u64::MAX),
+            Roots::AfterHandOver => to_hand_over.last().map_or(u64::MAX, |last| last + 1),
+            Roots::All => 0,
+        };
         roots.split_off(&first).into_values().collect()
     }
 
@@ -125,11 +133,13 @@ impl Runtime {
     ) -> bool {
         let mut seen: BTreeSet<Pid> = below.chain([supervisor.pid()]).collect();
         let mut ending = vec![supervisor.clone()];
+        let mut all_watchers = Vec::new();
         while let Some(cell) = ending.pop() {
-            let (is_watched, linked) = cell.observers();
-            if is_watched {
+            let Observers { is_joined, watchers, linked } = cell.observers();
+            if is_joined {
                 return true;
             }
+            all_watchers.extend(watchers);
             for pid in linked.into_iter().filter(|pid| seen.insert(*pid)) {
                 match self.local(pid) {
                     // A server ends with its parent, even if it traps exits.
@@ -140,7 +150,12 @@ impl Runtime {
                 }
             }
         }
-        false
+
+        let ends_too = |watcher: Pid| {
+            let mut above = std::iter::successors(self.local(watcher), |below| self.linked_parent(below));
+            above.any(|cell| seen.contains(&cell.pid()))
+        };
+        all_watchers.into_iter().any(|watcher| !ends_too(watcher))
     }
 
     /// A parent on this node whose end would reach the process.

@@ -53,8 +53,8 @@ impl ClusterNode {
     /// 1. The node is no longer [ready](Self::ready). It refuses spawns, and its processes leave their groups.
     /// 2. Its [unique processes](Self::run_unique) end. The node serves calls meanwhile, and for half a second, so that peers
     ///    have seen the first step.
-    /// 3. If it has [global servers](crate::Runtime::start_global) or children of other nodes, it first answers the calls that it has
-    ///    taken. Then its supervision trees and such servers stop, the latest first, until no server is left that another node
+    /// 3. If it has [global servers](crate::Runtime::start_global) or children of other nodes, it first answers the calls from
+    ///    other nodes. Then its supervision trees and such servers stop, the latest first, until no server is left that another node
     ///    takes over. Peers get another half second to see that.
     /// 4. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
     ///    The node waits until no call is in flight and no process has work.
@@ -192,12 +192,11 @@ impl Core {
         };
         self.pause_until((begun + NOTICE).min(leaving_time(begun, NOTICE))).await;
         if !self.runtime.roots(Roots::ToHandOver).is_empty() {
-            // A server that stops answers the calls in its mailbox, but not those whose reply it has deferred.
-            for servers in [Servers::Own, Servers::ToHandOver] {
-                self.runtime.refuse_remote_calls(servers);
-                let is_drained = || self.runtime.requests_in_flight(servers) == 0;
-                self.comes_true(is_drained, leaving_time(clock.now(), UNIQUE_GRACE)).await;
-            }
+            let drained_by = leaving_time(clock.now(), UNIQUE_GRACE);
+            self.finish_calls(Servers::Own, drained_by).await;
+            self.stop_roots(Roots::AfterHandOver, until).await;
+            // No node serves their names during this wait.
+            self.finish_calls(Servers::ToHandOver, drained_by.min(clock.now() + HAND_OVER_WAIT_MAX)).await;
             self.stop_roots(Roots::ToHandOver, until).await;
             // A call under one of their names may still be on its way. Its caller must get a refusal, and not a lost connection.
             let stopped = clock.now();
@@ -222,6 +221,12 @@ impl Core {
             calls_unanswered,
             was_busy,
         }
+    }
+
+    /// Refuses new calls, and waits for the replies to earlier ones. A server that stops would not send those that it has deferred.
+    async fn finish_calls(&self, servers: Servers, until: Instant) {
+        self.runtime.refuse_remote_calls(servers);
+        self.comes_true(|| self.runtime.requests_in_flight(servers) == 0, until).await;
     }
 
     async fn comes_true(&self, condition: impl Fn() -> bool, until: Instant) -> bool {
@@ -274,6 +279,8 @@ impl StopSignals {
 
 /// How long peers have to see that the node's processes have left their groups, or have given up their names.
 const NOTICE: Duration = Duration::from_millis(500);
+/// How long a global server may take for its deferred replies. A long poll would otherwise keep its successor from starting.
+const HAND_OVER_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The pause between two scans of all processes doubles from the first of these to the second.
 const IDLE_PAUSE_MIN: Duration = Duration::from_millis(5);
 const IDLE_PAUSE_MAX: Duration = Duration::from_millis(200);

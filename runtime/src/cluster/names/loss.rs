@@ -61,7 +61,8 @@ impl Core {
                 _ = loser.join() => {}
                 () = overdue => {
                     tracing::warn!(pid = %loser.pid(), "a server that has lost its name did not end in time and is killed");
-                    loser.kill();
+                    // With another reason, its supervisor would count a failure.
+                    loser.kill_with(ExitReason::name_lost());
                 }
             }
         }));

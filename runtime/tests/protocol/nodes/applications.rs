@@ -283,8 +283,24 @@ fn a_leave_reports_the_calls_that_it_has_had_to_cut_off() {
         start(&there, tree(Strategy::OneForOne, [leader.global()])).await;
 
         let leader = global("leader");
-        let (report, reply) = tokio::join!(there.leave(ms(4_000)), here.runtime().call(&leader, ()));
+        let (report, reply) = tokio::join!(there.leave(LONG), here.runtime().call(&leader, ()));
         assert_eq!((report.calls_unanswered, reply), (1, Err(CallError::Down(ExitReason::Shutdown))));
+    });
+}
+
+#[test]
+fn a_global_server_serves_while_a_later_tree_stops() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        let diary = Log::default();
+        start(&there, tree(Strategy::OneForOne, [Part::new("leader", &diary).global()])).await;
+        let slow = Part { terminate_time: ms(4_000), ..Part::new("slow", &diary) };
+        start(&there, tree(Strategy::OneForOne, [slow.local()])).await;
+
+        let left = there.leave(LONG);
+        sleep(ms(4_000)).await;
+        assert_eq!(here.runtime().call(&global("leader"), ()).await, Ok(()));
+        assert!(left.await.is_complete());
     });
 }
 
@@ -341,7 +357,7 @@ fn a_loser_that_is_stuck_is_killed_so_that_its_supervisor_stands_by() {
         start(&first, tree(Strategy::OneForOne, [Part::new("leader", &diary).global()])).await;
         calm().await;
         let stuck = Part { terminate_time: 10 * LONG, ..Part::new("leader", &diary) };
-        start(&second, tree(Strategy::OneForOne, [stuck.global()])).await;
+        start(&second, tree(Strategy::OneForOne, [stuck.global()]).intensity(0, LONG)).await;
 
         connect(&first, &second).await;
         first.leave(LONG).await;
@@ -371,6 +387,7 @@ fn a_supervisor_that_is_killed_fails_its_node_unless_something_can_act_on_that()
             let node = world.node("alone");
             let trapping = ChildSpec::process("trapping", |ctx| async move {
                 ctx.trap_exit(true);
+                ctx.monitor(ctx.runtime().whereis("top").expect("its supervisor runs"));
                 std::future::pending::<()>().await;
             });
             let spec = tree(Strategy::OneForOne, [trapping]);

@@ -118,7 +118,6 @@ pub mod actor;
 pub mod attach;
 pub mod clock;
 pub mod cluster;
-mod compat;
 #[cfg(feature = "disk")]
 pub mod disk;
 mod fatal;

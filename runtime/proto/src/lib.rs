@@ -89,7 +89,6 @@ macro_rules! planted {
 
 pub mod access;
 pub(crate) mod cluster;
-mod compat;
 pub mod connection;
 #[doc(hidden)]
 pub mod constants;

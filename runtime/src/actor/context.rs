@@ -24,9 +24,6 @@ use super::spawn::SpawnOptions;
 use super::typed_message::PendingMessage;
 use super::{links, monitors};
 
-#[doc(hidden)]
-pub use crate::compat::actor_context::*;
-
 /// A process, as its own body sees it.
 ///
 /// The body is given its context when it is spawned. A context that outlives its process receives nothing.

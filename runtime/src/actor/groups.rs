@@ -16,9 +16,6 @@ use super::runtime::Runtime;
 use super::send_budget;
 use crate::sync::atomic::Ordering;
 
-#[doc(hidden)]
-pub use crate::compat::actor_groups::*;
-
 /// Why a process did not join a group.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]

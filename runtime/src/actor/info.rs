@@ -15,9 +15,6 @@ use super::relations::Link;
 use super::runtime::Runtime;
 use crate::sync::atomic::Ordering;
 
-#[doc(hidden)]
-pub use crate::compat::actor_info::*;
-
 /// What a process is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ProcessStatus {

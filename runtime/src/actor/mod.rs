@@ -141,6 +141,3 @@ pub use remote::{AckFuture, DeliveryMode, HolderFuture, Remote};
 pub use runtime::Runtime;
 pub use spawn::SpawnOptions;
 pub use timers::TimerRef;
-
-#[doc(hidden)]
-pub use crate::compat::actor::*;

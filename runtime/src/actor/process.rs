@@ -11,9 +11,6 @@ use super::exit;
 use super::join::Join;
 use super::runtime::Runtime;
 
-#[doc(hidden)]
-pub use crate::compat::actor_process::*;
-
 /// What a body may return, converted to the exit reason of its process.
 pub trait IntoExitReason {
     /// The exit reason.

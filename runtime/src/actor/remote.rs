@@ -25,9 +25,6 @@ use super::cell::TRACKED;
 use super::error::{AckError, SendError};
 use super::runtime::Runtime;
 
-#[doc(hidden)]
-pub use crate::compat::actor_remote::*;
-
 /// How a message is sent that keeps no order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryMode {

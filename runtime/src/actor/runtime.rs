@@ -13,8 +13,7 @@ use tokio::sync::Notify;
 use super::abandoned::Abandoned;
 use super::abnormal_exit::ExitHook;
 use super::alias::Aliases;
-#[doc(hidden)]
-pub use super::builder::RuntimeBuilder;
+use super::builder::RuntimeBuilder;
 use super::call_stats::CallCounters;
 use super::cell::{ENDS_WITH_NODE, ProcessCell};
 use super::executor::Executor;
@@ -34,9 +33,6 @@ use super::wind_down::Intake;
 use super::{current, exit, links, monitors, poll};
 use crate::clock::Clock;
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-
-#[doc(hidden)]
-pub use crate::compat::actor_runtime::*;
 
 /// A set of processes: the local half of a node. Cloning it returns another handle to the same runtime.
 ///

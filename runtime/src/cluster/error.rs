@@ -17,9 +17,6 @@ use super::trust::CertificateError;
 use crate::actor::SendError;
 use crate::server::CodecError;
 
-#[doc(hidden)]
-pub use crate::compat::cluster_error::*;
-
 /// Why a node was not started.
 #[derive(Error)]
 #[non_exhaustive]

@@ -7,9 +7,6 @@ use tokio::sync::broadcast;
 
 pub use regatta_proto::host::{DownCause, Evidence, NodeChange, ProbeResult};
 
-#[doc(hidden)]
-pub use crate::compat::cluster_events::*;
-
 /// How many events a subscriber may lag behind before it misses some.
 const EVENTS_MAX: usize = 1_024;
 

@@ -46,42 +46,29 @@
 // | `trust` | who a node is, and which peers it accepts |
 // | `format`, `debounce` | the versions of stored files; when watched files have changed |
 
-// The hidden modules are public because programs of an earlier release name types by them.
 mod access;
-#[doc(hidden)]
-pub mod attach;
-#[doc(hidden)]
-pub mod builder;
+mod attach;
+mod builder;
 mod client;
 mod core;
 mod debounce;
-#[doc(hidden)]
-pub mod error;
-#[doc(hidden)]
-pub mod events;
+mod error;
+mod events;
 mod format;
 #[cfg(feature = "http")]
 mod http;
 mod life;
 mod messages;
-#[doc(hidden)]
-pub mod metrics;
+mod metrics;
 mod names;
-#[doc(hidden)]
-pub mod node;
+mod node;
 mod roster;
 mod settings;
-#[doc(hidden)]
-pub mod spawn;
+mod spawn;
 mod start;
 mod state;
 mod trust;
 mod work;
-
-#[doc(hidden)]
-pub use life::discovery;
-#[doc(hidden)]
-pub use names::confirmed;
 
 pub use access::{
     Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal, Right,
@@ -90,15 +77,15 @@ pub use access::{
 pub use attach::RemoteProcess;
 pub use builder::ClusterNodeBuilder;
 pub use client::{ClientError, ClusterClient};
-pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
-pub use discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
 pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueError};
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };
 pub use format::LaterFormat;
+pub use life::discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
 pub use life::leave::{ApplicationFailed, LeaveReport};
 pub use life::readiness::{NotReady, Readiness};
+pub use names::confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};
@@ -118,6 +105,3 @@ pub use trust::{
     BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, ClusterCa, DEFAULT_CLUSTER, IssueOptions,
     IssuedCertificate, NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
 };
-
-#[doc(hidden)]
-pub use crate::compat::cluster::*;

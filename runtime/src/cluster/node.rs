@@ -21,9 +21,6 @@ use super::events::{Evidence, NodeEvents};
 use super::state::life::Stage;
 use crate::actor::{Runtime, SendError};
 
-#[doc(hidden)]
-pub use crate::compat::cluster_node::*;
-
 /// A runtime that is a member of a cluster.
 ///
 /// Clones are handles to the same node. The node shuts down with [`shutdown`](Self::shutdown), or when the

@@ -84,13 +84,8 @@ impl ClusterNodeBuilder {
             let has_one_worker = tokio.metrics().num_workers() == 1;
             let is_on_system = is_on_system(runtime, &socket);
             let own_spin = if has_one_worker { spin.unwrap_or(SPIN) } else { Duration::ZERO };
-            let driver = Driver::with_timer(
-                DrivenNode(core.clone()),
-                socket,
-                own_spin,
-                runtime.clock().clone(),
-                timer,
-            );
+            let driver =
+                Driver::new(DrivenNode(core.clone()), socket, own_spin, runtime.clock().clone(), timer);
             let mut driver = driver.goodbye(goodbye);
             if !has_one_worker && runtime.is_on_tokio() {
                 driver = match spin {

@@ -10,7 +10,7 @@ use regatta_proto::route::{Route, StreamCommand, StreamEvent};
 use super::socket::Received;
 
 /// A node as its network loop sees it.
-pub trait Driven: Send + Sync + 'static {
+pub(crate) trait Driven: Send + Sync + 'static {
     /// Stores the waker that is woken when something is queued.
     fn register(&self, cx: &Context<'_>);
 

@@ -32,7 +32,7 @@ const YIELD_MESSAGES: usize = 2;
 const POSTPONE_FROM: Duration = Duration::from_millis(50);
 
 /// The loop over one socket.
-pub struct Driver<D: Driven, S: Socket> {
+pub(crate) struct Driver<D: Driven, S: Socket> {
     shared: Arc<LoopState<D, S>>,
     clock: Arc<dyn Clock>,
     timer: Box<dyn Timer>,
@@ -53,14 +53,8 @@ pub struct Driver<D: Driven, S: Socket> {
 }
 
 impl<D: Driven, S: Socket> Driver<D, S> {
-    /// A loop that looks again for up to `spin` before it sleeps. Must be called inside a tokio runtime.
-    pub fn new(driven: D, socket: S, spin: Duration, clock: Arc<dyn Clock>) -> Self {
-        let timer = clock.timer();
-        Self::with_timer(driven, socket, spin, clock, timer)
-    }
-
-    /// The same with a timer of `clock` that the caller has made.
-    pub(crate) fn with_timer(
+    /// A loop that looks again for up to `spin` before it sleeps. The `timer` is one of `clock`.
+    pub(crate) fn new(
         driven: D,
         socket: S,
         spin: Duration,
@@ -84,7 +78,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     }
 
     /// Whether the loop says goodbye to its peers when it is dropped before the end. Default `true`.
-    pub fn goodbye(mut self, goodbye: bool) -> Self {
+    pub(crate) fn goodbye(mut self, goodbye: bool) -> Self {
         self.goodbye = goodbye;
         self
     }
@@ -348,8 +342,13 @@ mod tests {
     #[tokio::test]
     async fn the_socket_is_closed_before_anything_hears_of_the_end() {
         let log = Log::default();
-        let driver =
-            Driver::new(Idle(log.clone()), Silent(log.clone()), Duration::ZERO, Arc::new(SystemClock));
+        let driver = Driver::new(
+            Idle(log.clone()),
+            Silent(log.clone()),
+            Duration::ZERO,
+            Arc::new(SystemClock),
+            SystemClock.timer(),
+        );
         // The fallback driver may hold it for a moment longer.
         let kept = driver.shared.clone();
         driver.await;

@@ -26,9 +26,7 @@
 mod budget;
 mod buffer;
 pub(crate) mod driven;
-#[doc(hidden)]
-#[expect(rustdoc::private_intra_doc_links, reason = "public only for programs of an earlier release")]
-pub mod driver;
+mod driver;
 mod fallback;
 mod handoff;
 mod no_tokio;
@@ -54,6 +52,3 @@ pub use tcp::DualSocket;
 #[doc(hidden)]
 pub use tcp::{Deframer, Malformed};
 pub use udp::UdpSocket;
-
-#[doc(hidden)]
-pub use crate::compat::net::*;

@@ -73,9 +73,6 @@ pub(crate) use starting::{StartFailure, StartingServer, Wait};
 
 use crate::actor::{Context, Received};
 
-#[doc(hidden)]
-pub use crate::compat::server::*;
-
 /// A type that can be sent to a server or returned by it: any type that serde can encode.
 ///
 /// It is encoded only when it leaves the node. Wrap what cannot leave it in [`LocalOnly`].

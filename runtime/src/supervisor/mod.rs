@@ -43,6 +43,3 @@ pub(crate) use run::BOUNDED_WAIT;
 pub use run::Supervisor;
 pub use spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};
 pub use tree::{SupervisorTree, TreeChild};
-
-#[doc(hidden)]
-pub use crate::compat::supervisor::*;

@@ -12,7 +12,7 @@
 //! | `leave` | hands the work over, and leaves |
 
 pub(super) mod audit;
-pub mod discovery;
+pub(super) mod discovery;
 pub(super) mod leave;
 pub(super) mod lookup;
 pub(super) mod readiness;

@@ -10,7 +10,7 @@
 //! | `unique`, `candidate` | cluster singletons; the process that runs one when its node may |
 
 mod candidate;
-pub mod confirmed;
+pub(super) mod confirmed;
 mod exchange;
 mod global;
 mod loss;

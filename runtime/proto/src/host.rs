@@ -270,8 +270,7 @@ pub enum Event {
     /// The agreed view of the cluster may have changed: its members, or the pairs of them that are not
     /// connected.
     ViewChanged,
-    /// A peer has sent all its members and names, or its features have become known, so
-    /// [`Engine::awaited`](crate::engine::Engine::awaited) has changed.
+    /// A peer has sent all its members and names, so [`Engine::awaited`](crate::engine::Engine::awaited) has changed.
     Introduced,
     /// A dial made no connection: one of the host, which [`DialEnded`](Self::DialEnded) reports as well, or one
     /// to a member.

@@ -34,8 +34,8 @@ pub struct RuntimeStats {
     /// Requests and replies of servers refused so far: they could not be decoded, a reply could not be sent, or the process
     /// is no server of that type. Entities count what they cannot decode too. The log has a warning with server, sender and cause for ten of them a second.
     pub refused_typed: u64,
-    /// Requests so far that were sent or received as postcard, although the server's [codec](crate::Server::CODEC) is CBOR:
-    /// the other node runs an older release, or has chosen postcard. A changed type may be misread while this grows.
+    /// Requests so far that were received as postcard, although the server's [codec](crate::Server::CODEC) is CBOR:
+    /// the caller's build has chosen postcard. A changed type may be misread while this grows.
     pub postcard_fallbacks: u64,
     /// Calls so far that [servers](crate::Server::DROPS_ABANDONED_CALLS) have dropped because their callers had given up.
     pub dropped_abandoned: u64,

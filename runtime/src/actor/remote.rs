@@ -68,17 +68,8 @@ pub trait Remote: Send + Sync + 'static {
         body: Bytes,
     ) -> Result<(), SendError>;
 
-    /// Whether the node of `to` reads [marks](Mark). The default says no, so that servers use postcard.
-    ///
-    /// # Errors
-    /// [`SendError::Busy`] while the node is dialled, and the errors of a node that cannot be reached.
-    fn reads_marks(&self, to: Pid) -> Result<bool, SendError> {
-        let _ = to;
-        Ok(false)
-    }
-
-    /// Queues a request or reply with a mark, as [`request`](Self::request) and [`signal`](Self::signal) do. A request
-    /// has one only if the node [reads marks](Self::reads_marks). The default drops the mark.
+    /// Queues a request or reply with a mark, as [`request`](Self::request) and [`signal`](Self::signal) do.
+    /// The default drops the mark.
     ///
     /// # Errors
     /// [`SendError`]; the signal was not queued.

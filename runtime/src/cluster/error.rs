@@ -7,7 +7,6 @@ use regatta_proto::host::CallError;
 use regatta_proto::id::{ParseIdError, Pid};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::spawn::SpawnRefusal;
-use regatta_proto::wire::features::Feature;
 use thiserror::Error;
 
 pub use regatta_proto::host::ConnectError;
@@ -161,9 +160,6 @@ pub enum SpawnError {
     /// The node refused, and the process does not run. Further processes that the factory has spawned may.
     #[error("the node refused: {0}")]
     Refused(#[from] SpawnRefusal),
-    /// The node lacks a feature that the options need. The request was not sent.
-    #[error("the node runs a release without {0}; the request was not sent; upgrade that node")]
-    Unsupported(Feature),
     /// The arguments of a start cannot be encoded. The request was not sent.
     #[error("the arguments cannot be encoded: {0}")]
     Encode(CodecError),
@@ -195,7 +191,6 @@ impl SpawnError {
             Self::NotSent(_)
             | Self::TooManyCalls
             | Self::Refused(_)
-            | Self::Unsupported(_)
             | Self::Encode(_)
             | Self::Taken { .. }
             | Self::Init(_) => false,

@@ -88,7 +88,6 @@ pub use life::readiness::{NotReady, Readiness};
 pub use names::confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
-pub use regatta_proto::wire::features::{Feature, Features};
 pub use roster::{Roster, RosterFuture, RosterRow, RosterSummary, RosterWrite};
 pub use settings::{NodeSettings, SettingsError, StartNodeError};
 pub use spawn::{Factory, RemoteChild, SpawnRemote, Spawnable};

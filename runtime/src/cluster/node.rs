@@ -10,7 +10,6 @@ use std::sync::atomic::Ordering;
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::NodeId;
 use regatta_proto::route::PathKind;
-use regatta_proto::wire::features::Features;
 use tokio::sync::watch;
 
 pub use regatta_proto::engine::{ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats};
@@ -170,13 +169,6 @@ impl ClusterNode {
     #[must_use]
     pub fn path_to(&self, peer: &str) -> Option<PathKind> {
         self.core().read_engine(|engine| engine.path_to(peer))
-    }
-
-    /// What a connected node understands: during an upgrade, possibly less than [`Features::ALL`]. `None` without a
-    /// connection, and for the first round trip with a node that does not announce its features.
-    #[must_use]
-    pub fn peer_features(&self, node: &str) -> Option<Features> {
-        self.core().peers.by_name(node)?.budget.peer_features()
     }
 
     /// The bytes that count as queued for a connected node, and those that the buffers hold. The harness checks

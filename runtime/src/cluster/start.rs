@@ -161,9 +161,6 @@ impl ClusterNodeBuilder {
             engine.use_roster();
         }
         engine.set_tcp(self.tcp);
-        engine.announce_encodings();
-        engine.announce_trace_contexts();
-        engine.announce_child_starts();
         engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);

@@ -17,7 +17,7 @@ use super::encoding::Unsent;
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reference::{ServerAddress, ServerRef};
 use super::spans::CallSpan;
-use super::{CallError, CodecError, Server, encoding};
+use super::{CallError, CodecError, Message, Server, encoding};
 use crate::actor::calling::CallId;
 use crate::actor::cell::{ENDING, IS_SERVER, ProcessCell, STOP};
 use crate::actor::pending_calls::CallEnd;
@@ -34,19 +34,28 @@ enum Route<'a> {
     Remote(Pid, Option<&'a Name>),
 }
 
-/// A request to another node. It is encoded only when the connection is up, because the encoding depends on that node.
+/// A request to another node.
 struct Outbound<'a> {
     from: u64,
     to: Pid,
     name: Option<&'a Name>,
     cause: Option<&'a TraceContext>,
-    /// Called once, with whether the node reads marks.
-    encode: &'a mut (dyn FnMut(bool) -> Result<Unsent, CodecError> + Send),
-    /// Kept while the queue has no room.
-    encoded: Option<Unsent>,
+    /// `None` once it is queued, so that its buffer serves other requests while a call waits for its reply.
+    unsent: Option<Unsent>,
 }
 
-impl Outbound<'_> {
+impl<'a> Outbound<'a> {
+    #[inline]
+    fn encode<S: Server, T: Message>(
+        from: u64,
+        to: Pid,
+        name: Option<&'a Name>,
+        cause: Option<&'a TraceContext>,
+        request: T,
+    ) -> Result<Self, CallError> {
+        Ok(Self { from, to, name, cause, unsent: Some(encoding::encode_request::<S, T>(request)?) })
+    }
+
     /// Queues the request, and returns its size. Returns `None` if it has to wait for a dial or for room.
     #[inline]
     fn try_send(
@@ -55,24 +64,18 @@ impl Outbound<'_> {
         reference: Option<Reference>,
     ) -> Result<Option<usize>, CallError> {
         let Self { from, to, name, .. } = *self;
-        let mut encoded = match self.encoded.take() {
-            Some(encoded) => encoded,
-            None => match remote.reads_marks(to) {
-                Err(SendError::Busy) => return Ok(None),
-                reads_marks => (self.encode)(reads_marks?).map_err(CallError::Encode)?,
-            },
-        };
+        let mut unsent = self.unsent.take().expect("a request is queued once");
 
-        let body = &mut encoded.body.0;
+        let body = &mut unsent.body.0;
         let len = body.len();
         let sent = match self.cause {
-            None => remote.request_from_buffer(from, to, name, reference, encoded.encoding, body),
-            Some(cause) => remote.traced_request(from, to, name, reference, encoded.encoding, body, cause),
+            None => remote.request_from_buffer(from, to, name, reference, unsent.encoding, body),
+            Some(cause) => remote.traced_request(from, to, name, reference, unsent.encoding, body, cause),
         };
         match sent {
             Ok(()) => Ok(Some(len)),
             Err(SendError::Busy) => {
-                self.encoded = Some(encoded);
+                self.unsent = Some(unsent);
                 Ok(None)
             }
             Err(error) => Err(error.into()),
@@ -81,12 +84,8 @@ impl Outbound<'_> {
 
     /// Waits for the dial or for room.
     fn ready<'r>(&self, remote: &'r dyn Remote) -> Pin<Box<dyn Future<Output = ()> + Send + 'r>> {
-        remote.ready_for(self.to, Flow::Ordered(self.from), self.len())
-    }
-
-    /// The size of the request; 0 until it is encoded.
-    fn len(&self) -> usize {
-        self.encoded.as_ref().map_or(0, |encoded| encoded.body.0.len())
+        let len = self.unsent.as_ref().map_or(0, |unsent| unsent.body.0.len());
+        remote.ready_for(self.to, Flow::Ordered(self.from), len)
     }
 }
 
@@ -208,9 +207,10 @@ impl Runtime {
             Ok(Route::Local(cell)) => self.call_local::<S>(caller, cell, request, cause, timeout).await,
             Ok(Route::Remote(to, name)) => {
                 let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
-                let mut encode = encoding::encoder::<S, _>(self, request);
-                let mut request = Outbound { from, to, name, cause, encode: &mut encode, encoded: None };
-                let reply = self.call_remote(caller, &mut request, timeout).await;
+                let reply = match Outbound::encode::<S, _>(from, to, name, cause, request) {
+                    Ok(mut request) => self.call_remote(caller, &mut request, timeout).await,
+                    Err(error) => Err(error),
+                };
                 let reply = reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply));
                 if S::DETAILED_ERRORS { reply } else { reply.map_err(CallError::without_cause) }
             }
@@ -338,10 +338,10 @@ impl Runtime {
             Ok(Route::Local(cell)) => {
                 self.post(&cell, PendingMessage::new(Traced::wrap(LocalCast::<S>::new(request), cause)))
             }
-            Ok(Route::Remote(to, name)) => {
-                let mut encode = encoding::encoder::<S, _>(self, request);
-                self.cast_remote(Outbound { from, to, name, cause, encode: &mut encode, encoded: None }).await
-            }
+            Ok(Route::Remote(to, name)) => match Outbound::encode::<S, _>(from, to, name, cause, request) {
+                Ok(request) => self.cast_remote(request).await,
+                Err(error) => Err(error),
+            },
             Err(error) => Err(error.into()),
         };
         result.map_err(|error| self.failed(server.address(), error))
@@ -376,8 +376,7 @@ impl Runtime {
             }
             Route::Remote(to, name) => {
                 let remote = self.remote().ok_or(SendError::NoConnection)?;
-                let mut encode = encoding::encoder::<S, _>(self, request);
-                let mut request = Outbound { from, to, name, cause, encode: &mut encode, encoded: None };
+                let mut request = Outbound::encode::<S, _>(from, to, name, cause, request)?;
                 request.try_send(&**remote, None)?.map(drop).ok_or_else(|| SendError::Busy.into())
             }
         };

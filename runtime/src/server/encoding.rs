@@ -1,10 +1,10 @@
 //! Which encoding a request or reply gets, and which ones a server accepts.
 //!
-//! | The server | Sends | To an older node | Reads |
-//! |---|---|---|---|
-//! | by default | CBOR, marked | postcard, counted | CBOR; postcard, counted |
-//! | with [`Codec::Postcard`] | postcard | postcard | CBOR, postcard |
-//! | with its own `encode` or `decode` | its own, marked | its own | its own, marked or not |
+//! | The server | Sends | Reads |
+//! |---|---|---|
+//! | by default | CBOR, marked | CBOR; postcard, counted |
+//! | with [`Codec::Postcard`] | postcard | CBOR, postcard |
+//! | with its own `encode` or `decode` | its own, marked | its own, marked or not |
 //!
 //! A reply has the encoding of its request. The frame alone says how a body is decoded.
 //!
@@ -38,28 +38,18 @@ pub(super) struct Unsent {
     pub(super) body: Scratch,
 }
 
-/// Encodes a request once it is known whether the server's node reads marks, and drops it.
-pub(super) fn encoder<S: Server, T: Message>(
-    rt: &Runtime,
-    request: T,
-) -> impl FnMut(bool) -> Result<Unsent, CodecError> + Send {
-    let mut request = Some(request);
-    move |reads_marks| {
-        let is_custom = has_override::<S>();
-        let encoding = if is_custom {
-            reads_marks.then_some(Encoding::Custom)
-        } else if S::CODEC == Codec::Postcard {
-            None
-        } else if reads_marks {
-            Some(Encoding::Cbor)
-        } else {
-            rt.inner.calls.fell_back();
-            None
-        };
+/// Encodes a request for another node, and drops it.
+#[inline]
+pub(super) fn encode_request<S: Server, T: Message>(request: T) -> Result<Unsent, CallError> {
+    let is_custom = has_override::<S>();
+    let encoding = match S::CODEC {
+        _ if is_custom => Some(Encoding::Custom),
+        Codec::Cbor => Some(Encoding::Cbor),
+        Codec::Postcard => None,
+    };
 
-        let body = encode::<S, T>(&request.take().expect("a request is encoded once"), encoding, is_custom)?;
-        Ok(Unsent { encoding, body })
-    }
+    let body = encode::<S, T>(&request, encoding, is_custom).map_err(CallError::Encode)?;
+    Ok(Unsent { encoding, body })
 }
 
 /// Decodes a request from another node, or refuses it.

@@ -133,7 +133,7 @@ pub trait Server: Sized + Send + 'static {
     /// A request without a reply. Use `()` if there is none.
     type Cast: Message;
 
-    /// How requests and replies are encoded for other nodes. A node of a release without CBOR gets postcard in any case.
+    /// How requests and replies are encoded for other nodes.
     ///
     /// Set it to [`Codec::Postcard`] for the smallest messages, if their types never change. It has no effect if the
     /// server overrides [`encode`](Self::encode) or [`decode`](Self::decode).

@@ -1,18 +1,10 @@
-//! Calls between nodes whose builds differ: in their message types, their codecs, or their release of Regatta.
+//! Calls between nodes whose builds differ: in their message types, or in their codecs.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::time::Duration;
 
-use regatta::actor::{AckFuture, DeliveryMode, Remote};
 use regatta::server::{Codec, CodecError, Message, ServerOptions};
-use regatta::{
-    Bytes, CallError, ClusterNode, Context, ExitReason, Incarnation, Name, Next, NodeName, Pid, Reference,
-    ReplyTo, Runtime, SendError, Server, ServerRef,
-};
-use regatta_proto::signal::Signal;
+use regatta::{CallError, ClusterNode, Context, ExitReason, Next, ReplyTo, Runtime, Server, ServerRef};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -277,7 +269,7 @@ fn a_server_can_choose_postcard_while_the_cluster_runs() {
 }
 
 #[test]
-fn a_call_that_dials_first_gets_the_codec_of_the_new_connection() {
+fn a_call_that_has_to_wait_for_a_dial_keeps_its_codec() {
     run(async {
         let identity = shared();
         let hub = bind("hub", &identity);
@@ -292,78 +284,7 @@ fn a_call_that_dials_first_gets_the_codec_of_the_new_connection() {
 
         let server = ServerRef::<Echo<New>>::on("b", "echo").expect("names");
         assert_eq!(a.runtime().call(&server, New::Get(1, None)).await, Ok(New::Get(1, None)));
-        assert_eq!(a.runtime().stats().postcard_fallbacks, 0);
-    });
-}
-
-/// The way to another runtime, with only the methods that earlier releases have.
-struct Unmarked {
-    here: Incarnation,
-    there: Runtime,
-}
-
-impl Remote for Unmarked {
-    fn signal(&self, from: u64, to: Pid, signal: Signal) -> Result<(), SendError> {
-        self.there.deliver(Pid::new(self.here, from), to.serial(), signal)
-    }
-
-    fn request(
-        &self,
-        from: u64,
-        to: Pid,
-        _: Option<&Name>,
-        reference: Option<Reference>,
-        body: Bytes,
-    ) -> Result<(), SendError> {
-        assert_eq!(body, [1, 42][..], "it is postcard");
-        self.signal(from, to, Signal::Request { reference, body })
-    }
-
-    fn node(&self, _: &NodeName) -> Option<Incarnation> {
-        None
-    }
-
-    fn whereis_global(&self, _: &Name) -> Option<Pid> {
-        None
-    }
-
-    fn message(&self, _: u64, _: Pid, _: Bytes, _: DeliveryMode) -> Result<(), SendError> {
-        Err(SendError::NoConnection)
-    }
-
-    fn acked(&self, _: u64, _: Pid, _: Bytes, _: Duration) -> AckFuture<'_> {
-        Box::pin(async { Err(SendError::NoConnection.into()) })
-    }
-
-    fn ready(&self, _: Pid) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(async {})
-    }
-
-    fn membership(&self, _: &Name, _: u64, _: u32) {}
-
-    fn broadcast(&self, _: u64, _: &Name, _: &Bytes, _: &[Pid]) -> Vec<Result<(), SendError>> {
-        Vec::new()
-    }
-
-    fn ended(&self, _: u64) {}
-}
-
-#[test]
-fn with_a_node_that_reads_no_marks_postcard_is_used_and_counted() {
-    run(async {
-        let (a, b) = (Runtime::new(), Runtime::new());
-        for (here, there) in [(&a, &b), (&b, &a)] {
-            here.attach_remote(Arc::new(Unmarked { here: here.incarnation(), there: there.clone() }));
-        }
-
-        let server = start::<Echo<Old>, Echo<Old>>(&b).await;
-        a.cast(&server, Old::Clear(42)).await.expect("it is sent");
-        assert_eq!(a.call(&server, Old::Clear(42)).await, Ok(Old::Clear(42)));
-        assert_eq!((a.stats().postcard_fallbacks, b.stats().postcard_fallbacks), (2, 2));
-
-        let other = start::<Echo<u8>, Echo<Old>>(&b).await;
-        assert_eq!(a.call(&other, Old::Clear(42)).await, Err(CallError::BadRequest));
-        assert_eq!(b.stats().refused_typed, 1);
+        assert_eq!(b.runtime().stats().postcard_fallbacks, 0);
     });
 }
 

@@ -7,7 +7,6 @@ use regatta::Limits;
 use regatta_proto::engine::EngineConfig;
 use regatta_proto::signal::TargetRef;
 use regatta_proto::testing::{Mesh, Path};
-use regatta_proto::wire::features::{Feature, Features};
 
 use super::flood::{self, Flood};
 use super::world::{EVENTUALLY, ca, certified, connect, ends, engine, issue, mesh};
@@ -104,15 +103,6 @@ fn one_sender_of_small_messages_exceeds_the_window_of_a_stream_unless_the_user_h
         pair(Limits::default(), Limits { stream_window_bytes: 2 << 20, ..Limits::default() }, long());
     let mib = small_mib_at_a_time(&mut mesh, 0, 3);
     assert!((1.5..2.1).contains(&mib), "{mib}");
-}
-
-#[test]
-fn a_peer_of_an_earlier_release_keeps_its_windows() {
-    let mut mesh = certified(1, &["a", "b"], &Limits::default());
-    mesh.path = long();
-    mesh.nodes[1].engine.announce_features(Features::ALL.without(Feature::WideWindows));
-    connect(&mut mesh, 0, 1);
-    assert!((0.7..1.1).contains(&small_mib_at_a_time(&mut mesh, 0, 2)));
 }
 
 #[test]

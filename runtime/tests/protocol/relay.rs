@@ -10,7 +10,6 @@ use regatta_proto::engine::EngineConfig;
 use regatta_proto::host::Event;
 use regatta_proto::signal::TargetRef;
 use regatta_proto::testing::{Mesh, Path};
-use regatta_proto::wire::features::{Feature, Features};
 use regatta_proto::wire::relay::{Hop, Relayed};
 
 use super::world::{SOON, ca, connect, ends, engine, issue, mesh};
@@ -201,16 +200,6 @@ fn a_client_that_closes_delivers_what_it_has_sent() {
 
     assert_eq!(mesh.nodes[B].messages().count(), 1);
     assert_eq!([A, B, C].map(|node| mesh.nodes[node].connection(NAME)), [None; 3]);
-}
-
-#[test]
-fn a_node_of_an_earlier_release_is_sent_nothing_that_it_does_not_know() {
-    let mut mesh = apart();
-    mesh.nodes[C].engine.announce_features(Features::ALL.without(Feature::Relay));
-    let mesh = joined(mesh);
-
-    assert_eq!(paths(&mesh), [Some(PathKind::Tcp), Some(PathKind::Relay), None]);
-    assert_eq!(mesh.nodes[C].engine.stats().handshakes_refused, 0);
 }
 
 #[test]

@@ -1,35 +1,22 @@
-//! Peers of earlier and later releases. Their bytes and words are those of the real builds.
+//! Peers of earlier and later releases.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
 use quinn_proto::{Dir, StreamId, VarInt};
-use regatta::cluster::{Feature, Features, SpawnRefusal};
-use regatta::telemetry::TraceContext;
+use regatta::cluster::SpawnRefusal;
 use regatta::{ExitReason, Limits};
-use regatta_proto::host::{CallError, CallOutcome, Event};
+use regatta_proto::host::{CallError, CallOutcome, ConnectError, Event};
 use regatta_proto::signal::{Delivery, ReplyError, Signal, TargetRef};
 use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::testing::Mesh;
+use regatta_proto::wire::features::Features;
 use regatta_proto::wire::mark::{Encoding, Mark};
-use regatta_proto::wire::query::{Query, QueryReply, QueryReplyKind};
+use regatta_proto::wire::query::{Query, QueryReply};
 
-use super::world::{SOON, certified, connect, connected_pair, pid, reference, signals};
+use super::world::{SOON, certified, connected_pair, dial, pid, reference, signals};
 
-/// How the two releases that announce no features refuse an empty query.
-const WITHOUT_QUERIES: &str = "this node does not know the question";
-const WITH_QUERIES: &str = "the request has version 0, and the node speaks version 1";
 const MOMENT: Duration = Duration::from_millis(10);
-
-/// `a` is connected to `b`, which announces no features and has not answered the empty query yet.
-fn with_unannounced(dialer: usize) -> Mesh {
-    let mut mesh = certified(1, &["a", "b"], &Limits::default());
-    mesh.nodes[1].engine.announce_features(Features::NONE);
-    connect(&mut mesh, dialer, 1 - dialer);
-    mesh.run_for(MOMENT);
-    mesh
-}
 
 /// The queries that have reached the host of `b`, with their streams.
 fn queries(mesh: &Mesh) -> Vec<(u64, Query)> {
@@ -38,14 +25,6 @@ fn queries(mesh: &Mesh) -> Vec<(u64, Query)> {
         _ => None,
     });
     queries.collect()
-}
-
-fn refuse_first_query(mesh: &mut Mesh, words: &str) {
-    let connection = mesh.nodes[1].connection("a").expect("they are connected");
-    let (stream, _) = queries(mesh)[0];
-    let reply = QueryReply { kind: Some(QueryReplyKind::Refused(words.to_owned())) };
-    mesh.act(1, |_, engine, _| engine.reply(connection, stream, &reply));
-    mesh.run_for(MOMENT);
 }
 
 /// Sends a query from `a` to `b`.
@@ -64,63 +43,45 @@ fn results(mesh: &Mesh, node: usize) -> Vec<Result<CallOutcome, CallError>> {
     results.collect()
 }
 
-/// The features of `b`, as `a` knows them.
-fn features(mesh: &Mesh) -> Option<Features> {
-    mesh.nodes[0].host.events.iter().find_map(|event| match event {
-        Event::Connected { budget, .. } => budget.peer_features(),
-        _ => None,
-    })
+/// Release 0.1.6 falls back or refuses if one of these bits is missing.
+#[test]
+fn a_node_announces_the_ten_features_of_the_last_release() {
+    let mesh = connected_pair(1);
+    assert_eq!(mesh.nodes[0].engine.features_of("b").map(|features| features.bits() & 0x3ff), Some(0x3ff));
 }
 
 #[test]
-fn a_peer_that_announces_its_features_is_not_asked_for_them() {
-    let mut mesh = connected_pair(1);
-    mesh.run_for(MOMENT);
-    assert_eq!((features(&mesh), queries(&mesh)), (Some(Features::ALL), vec![]));
-}
+fn a_peer_that_lacks_a_required_feature_is_refused_with_the_remedy() {
+    let lacking_one = Features::REQUIRED.iter().map(|feature| Features::ALL.without(feature));
+    for features in lacking_one.chain([Features::of(&[])]) {
+        for dialer in [0, 1] {
+            let mut mesh = certified(1, &["a", "b"], &Limits::default());
+            mesh.nodes[1].engine.announce_features(features);
 
-#[test]
-fn queries_wait_for_the_features_of_a_peer_that_announces_none() {
-    for dialer in [0, 1] {
-        let mut mesh = with_unannounced(dialer);
-        ask(&mut mesh, 1);
-        let [(_, only)] = &queries(&mesh)[..] else { panic!("{:?}", queries(&mesh)) };
-        assert_eq!((only.encoded_len(), features(&mesh)), (0, None));
-        assert_eq!(mesh.nodes[0].engine.awaited().len(), 1, "`connect` waits for the features");
-
-        refuse_first_query(&mut mesh, WITH_QUERIES);
-        assert_eq!(features(&mesh).map(Features::bits), Some(0b1111));
-        assert_eq!((queries(&mesh).len(), mesh.nodes[0].engine.awaited().len()), (2, 0));
+            let remedy = "node b runs Regatta 0.1.5 or earlier; upgrade it to 0.1.6 first";
+            let result = dial(&mut mesh, dialer, 1 - dialer);
+            assert!(
+                matches!(&result, Err(ConnectError::Incompatible(detail)) if detail.contains(remedy)),
+                "{features:?}: {result:?}"
+            );
+            mesh.run_for(MOMENT);
+            assert!(mesh.nodes.iter().all(|node| node.connections().is_empty()));
+        }
     }
 }
 
 #[test]
-fn a_peer_that_would_close_the_connection_for_a_query_is_sent_none() {
-    let mut mesh = with_unannounced(0);
-    ask(&mut mesh, 1);
-    refuse_first_query(&mut mesh, WITHOUT_QUERIES);
-    ask(&mut mesh, 2);
+fn each_kind_of_denial_reaches_the_peer() {
+    let mut mesh = connected_pair(1);
+    deny_everything(&mut mesh);
 
-    assert_eq!((features(&mesh), queries(&mesh).len()), (Some(Features::NONE), 1));
-    let results = results(&mesh, 0);
-    assert!(matches!(results[..], [Err(CallError::Refused(_)), Err(CallError::Refused(_))]), "{results:?}");
-}
-
-#[test]
-fn a_peer_gets_denials_only_if_it_reads_them() {
-    let [with, without] = [WITH_QUERIES, WITHOUT_QUERIES].map(|words| {
-        let mut mesh = with_unannounced(0);
-        refuse_first_query(&mut mesh, words);
-        deny_everything(&mut mesh);
-        assert_eq!(mesh.nodes[0].downs(), 0);
-        (signals(&mesh.nodes[1]).into_iter().map(|(_, _, signal)| signal).collect(), results(&mesh, 1))
-    });
-
-    let outcomes =
-        |delivery, refusal| vec![Ok(CallOutcome::Delivery(delivery)), Ok(CallOutcome::Spawned(Err(refusal)))];
-    assert_eq!(with, (denials(), outcomes(Delivery::Denied, SpawnRefusal::Denied)));
-    let substitutes = answers(ReplyError::NoProc, ReplyError::MailboxFull, ExitReason::NoConnection);
-    assert_eq!(without, (substitutes, outcomes(Delivery::NoProc, SpawnRefusal::NoFactory)));
+    let delivered: Vec<_> = signals(&mesh.nodes[1]).into_iter().map(|(_, _, signal)| signal).collect();
+    assert_eq!(delivered, denials());
+    assert_eq!(
+        results(&mesh, 1),
+        [Ok(CallOutcome::Delivery(Delivery::Denied)), Ok(CallOutcome::Spawned(Err(SpawnRefusal::Denied)))]
+    );
+    assert_eq!(mesh.nodes[0].downs(), 0);
 }
 
 /// Process 1 of `b` makes each request that has an answer, and process 1 of `a` denies it.
@@ -159,72 +120,13 @@ fn deny_everything(mesh: &mut Mesh) {
 }
 
 fn denials() -> Vec<Signal> {
-    answers(ReplyError::Denied, ReplyError::Limited, ExitReason::Denied)
-}
-
-fn answers(denied: ReplyError, limited: ReplyError, reason: ExitReason) -> Vec<Signal> {
     vec![
-        Signal::Reply { reference: reference(1), result: Err(denied) },
-        Signal::Reply { reference: reference(2), result: Err(limited) },
-        Signal::Down { reference: reference(3), reason: reason.clone() },
-        Signal::LinkExit(reason.clone()),
-        Signal::Exit(reason),
+        Signal::Reply { reference: reference(1), result: Err(ReplyError::Denied) },
+        Signal::Reply { reference: reference(2), result: Err(ReplyError::Limited) },
+        Signal::Down { reference: reference(3), reason: ExitReason::Denied },
+        Signal::LinkExit(ExitReason::Denied),
+        Signal::Exit(ExitReason::Denied),
     ]
-}
-
-#[test]
-fn a_peer_has_only_the_features_that_it_announces() {
-    let mut mesh = certified(1, &["a", "b"], &Limits::default());
-    let some = Features::of(&[Feature::Denials, Feature::FirstUpdate]);
-    mesh.nodes[1].engine.announce_features(some);
-    connect(&mut mesh, 0, 1);
-    ask(&mut mesh, 1);
-    assert_eq!((features(&mesh), queries(&mesh)), (Some(some), vec![]));
-    assert!(matches!(results(&mesh, 0)[..], [Err(CallError::Refused(_))]));
-}
-
-#[test]
-fn the_cause_of_a_refusal_reaches_only_a_peer_that_reads_marks() {
-    let cause = Mark::Cause("unknown variant".to_owned());
-    let refusal = Signal::Reply { reference: reference(1), result: Err(ReplyError::BadRequest) };
-    for (features, marks) in [(Features::ALL, vec![cause.clone()]), (Features::NONE, vec![])] {
-        let mut mesh = certified(1, &["a", "b"], &Limits::default());
-        mesh.nodes[1].engine.announce_features(features);
-        connect(&mut mesh, 0, 1);
-        let server = pid(&mesh, 0, 1);
-        let caller = pid(&mesh, 1, 1);
-
-        mesh.send(1, "a", |out| {
-            let request = Signal::Request { reference: Some(reference(1)), body: Bytes::new() };
-            out.signal(1, server, request).expect("it fits");
-        });
-        mesh.run_for(MOMENT);
-        mesh.send(0, "b", |out| {
-            out.marked_reply(1, caller, refusal.clone(), &cause).expect("it fits");
-        });
-        mesh.run_for(MOMENT);
-
-        let host = &mesh.nodes[1].host;
-        assert_eq!(host.delivered.last().map(|(_, _, signal)| signal), Some(&refusal));
-        assert_eq!(host.marks(), marks);
-    }
-}
-
-#[test]
-fn a_trace_context_is_added_only_for_a_peer_that_reads_it() {
-    let context = TraceContext::new(1, 2, 1, "").expect("a context");
-    let earlier = Features::ALL.without(Feature::TraceContexts);
-    for (features, encoding, len) in [(Features::ALL, Encoding::Traced, 29), (earlier, Encoding::Cbor, 1)] {
-        let mut mesh = certified(1, &["a", "b"], &Limits::default());
-        mesh.nodes[1].engine.announce_features(features);
-        connect(&mut mesh, 0, 1);
-
-        let mut body = vec![7];
-        mesh.send(0, "b", |out| {
-            assert_eq!(out.add_context(&context, Some(Encoding::Cbor), &mut body), Some(encoding));
-        });
-        assert_eq!(body.len(), len);
-    }
 }
 
 #[test]

@@ -160,7 +160,7 @@ mod tests {
             certified,
             bodies_bytes_max: 0,
             message_bytes_max: 1,
-            features: None,
+            features: crate::wire::features::Features::ALL,
             application_version: String::new(),
             has_roster: false,
             hidden: false,

@@ -7,12 +7,11 @@
 //! This is the only state of the engine that other threads touch. So it also tells senders what the peer understands.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::flow::Flow;
 pub use super::reserve::Refusal;
 use super::reserve::{Loan, Reserve};
-use crate::wire::features::Features;
 
 /// The queued bytes of one connection, with their high-water and low-water marks.
 #[derive(Debug)]
@@ -29,7 +28,6 @@ pub struct SendBudget {
     lent: AtomicUsize,
     /// [`Reserve::is_onset`], readable without its lock.
     is_onset: AtomicBool,
-    peer_features: OnceLock<Features>,
 }
 
 impl SendBudget {
@@ -43,20 +41,7 @@ impl SendBudget {
             reserve: Mutex::new(Reserve::new(if planted!(OneWatermark) { 0 } else { high })),
             lent: AtomicUsize::new(0),
             is_onset: AtomicBool::new(false),
-            peer_features: OnceLock::new(),
         }
-    }
-
-    /// What the peer understands. `None` while a peer that announces no features is asked for them;
-    /// [`Event::Introduced`](crate::host::Event::Introduced) follows its answer.
-    #[must_use]
-    #[inline]
-    pub fn peer_features(&self) -> Option<Features> {
-        self.peer_features.get().copied()
-    }
-
-    pub(crate) fn set_peer_features(&self, features: Features) {
-        self.peer_features.get_or_init(|| features);
     }
 
     /// Bytes in the queue.

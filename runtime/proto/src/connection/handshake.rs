@@ -1,4 +1,4 @@
-//! Verifies a hello: protocol version, cluster, and the identity of the node.
+//! Verifies a hello: protocol version and features, cluster, and the identity of the node.
 //!
 //! With certificates, the hello must repeat the name in the verified certificate. With a shared identity
 //! there is no such name, and the hello's name is accepted. A client's name follows from its incarnation, so any
@@ -28,8 +28,8 @@ pub struct VerifiedPeer {
     pub(crate) message_bytes_max: usize,
     /// The bytes of large bodies that it takes at a time.
     pub(crate) bodies_bytes_max: u64,
-    /// `None` if its hello announces none.
-    pub(crate) features: Option<Features>,
+    /// What it understands.
+    pub(crate) features: Features,
     /// Empty if its hello announces none.
     pub(crate) application_version: String,
     /// Whether its hello announces a roster.
@@ -98,9 +98,17 @@ pub fn verify(
     if *name == me.name {
         return refuse(CloseCode::IdentityMismatch, format!("both ends are called \"{name}\""));
     }
+    let features = Features::from_bits(hello.features);
+    if !features.contains_all(Features::REQUIRED) {
+        // Both ends log this text, so it names the node.
+        return refuse(
+            CloseCode::BadHello,
+            format!("node {name} runs Regatta 0.1.5 or earlier; upgrade it to 0.1.6 first"),
+        );
+    }
+
     let certified = matches!(proven, Principal::Node(_)) && !is_client;
     let message_bytes_max = usize::try_from(hello.message_bytes_max).unwrap_or(usize::MAX);
-    let features = (hello.features != 0).then(|| Features::from_bits(hello.features));
     let application_version = application_version(&hello.application_version);
     Ok(VerifiedPeer {
         id,
@@ -136,7 +144,7 @@ mod tests {
         Hello {
             version_min: 1,
             version_max: 3,
-            features: 0,
+            features: Features::REQUIRED.bits(),
             application_version: String::new(),
             cluster: "main".into(),
             node: "n2".into(),

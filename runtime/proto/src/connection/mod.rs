@@ -6,7 +6,6 @@ pub mod budget;
 pub mod buffers;
 pub mod close;
 pub(crate) mod congestion;
-mod fallback;
 pub mod flow;
 pub mod handshake;
 mod held;

@@ -5,19 +5,15 @@
 //! once. A frame is written completely or not at all: killing a sender cannot truncate one.
 
 use std::ops::Deref;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::budget::SendBudget;
-use super::fallback;
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::datagram;
-use crate::wire::features::Feature;
 use crate::wire::frame::{self, BulkKind};
 use crate::wire::mark::{Encoding, Mark};
 use crate::wire::trace_context::TraceContext;
@@ -86,12 +82,10 @@ pub struct Outgoing {
     pub(crate) datagrams: Vec<(u64, Bytes)>,
     pub(crate) frames: u64,
     message_bytes_max: usize,
-    /// Has the peer's features. Without it, the peer has all.
-    budget: Option<Arc<SendBudget>>,
 }
 
 impl Outgoing {
-    /// An empty queue to a peer of this build. `message_bytes_max` is the largest body that the peer accepts.
+    /// An empty queue. `message_bytes_max` is the largest body that the peer accepts.
     #[must_use]
     pub fn new(message_bytes_max: usize) -> Self {
         Self {
@@ -105,23 +99,7 @@ impl Outgoing {
             datagrams: Vec::new(),
             frames: 0,
             message_bytes_max,
-            budget: None,
         }
-    }
-
-    /// An empty queue for the connection that [`Event::Connected`](crate::host::Event::Connected) has reported with
-    /// these values. It encodes only what the peer can read.
-    #[must_use]
-    pub fn for_connection(message_bytes_max: usize, budget: Arc<SendBudget>) -> Self {
-        Self { budget: Some(budget), ..Self::new(message_bytes_max) }
-    }
-
-    /// Whether the peer is known to have a feature.
-    #[inline]
-    fn peer_has(&self, feature: Feature) -> bool {
-        let has =
-            |budget: &SendBudget| budget.peer_features().is_some_and(|features| features.contains(feature));
-        self.budget.as_deref().is_none_or(has)
     }
 
     /// The bytes in all lanes.
@@ -197,8 +175,7 @@ impl Outgoing {
         self.request_in(None, from, to, at, reference, body)
     }
 
-    /// [`request`](Self::request) with the encoding of its body. Before you name one, check that the peer has
-    /// [`Feature::Encodings`].
+    /// [`request`](Self::request) with the encoding of its body.
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
@@ -215,14 +192,14 @@ impl Outgoing {
     }
 
     /// Appends a trace context to the body of a request, and returns the encoding that the body has then. It stays as it is
-    /// if the peer lacks [`Feature::TraceContexts`], or would find it too large.
+    /// if the peer would find it too large.
     pub fn add_context(
         &self,
         context: &TraceContext,
         encoding: Option<Encoding>,
         body: &mut Vec<u8>,
     ) -> Option<Encoding> {
-        if !self.peer_has(Feature::TraceContexts) || self.fits(body.len() + context.wire_len()).is_err() {
+        if self.fits(body.len() + context.wire_len()).is_err() {
             return encoding;
         }
         context.append_to(body, encoding);
@@ -259,8 +236,7 @@ impl Outgoing {
         Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, encoding, &body)))
     }
 
-    /// Queues a reply to the process with the serial `to`, as [`request_with`](Self::request_with) does a request. The encoding
-    /// is left out if the peer lacks [`Feature::Encodings`].
+    /// Queues a reply to the process with the serial `to`, as [`request_with`](Self::request_with) does a request.
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
@@ -274,7 +250,6 @@ impl Outgoing {
         body: impl Deref<Target = [u8]> + Into<Bytes>,
     ) -> Result<usize, TooLarge> {
         self.fits(body.len())?;
-        let encoding = encoding.filter(|_| self.peer_has(Feature::Encodings));
 
         if body.len() > BULK_BYTES_MIN {
             let marked = encoding.map(|encoding| BulkKind::MarkedReply(reference, encoding));
@@ -289,7 +264,7 @@ impl Outgoing {
     }
 
     /// Queues a reply with a mark. Returns the number of queued bytes. The mark is left out if it does not go with this
-    /// reply, or the peer lacks [`Feature::Encodings`].
+    /// reply.
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
@@ -302,7 +277,6 @@ impl Outgoing {
     ) -> Result<usize, TooLarge> {
         let serial = to.serial();
         match (reply, mark) {
-            (reply, _) if !self.peer_has(Feature::Encodings) => self.signal(from, to, reply),
             (Signal::Reply { reference, result: Ok(body) }, &Mark::Encoding(encoding)) => {
                 self.reply_with(Some(encoding), from, serial, reference, body)
             }
@@ -369,10 +343,6 @@ impl Outgoing {
 
     /// Queues an acknowledgement. Returns the number of queued bytes.
     pub fn ack(&mut self, call: u64, delivery: Delivery) -> usize {
-        let delivery = match delivery {
-            Delivery::Denied if !self.peer_has(Feature::Denials) => fallback::DELIVERY,
-            delivery => delivery,
-        };
         self.put(0, |lane| frame::put_ack(lane, call, delivery))
     }
 
@@ -428,15 +398,10 @@ impl Outgoing {
         };
         self.tracks.extend(track);
 
-        let signal = match fallback::signal(&signal) {
-            Some(substitute) if !self.peer_has(Feature::Denials) => substitute,
-            _ => signal,
-        };
         Ok(self.put(from, |lane| frame::put_signal(lane, from, to.serial(), &signal)))
     }
 
-    /// Queues a remote spawn for process `from`. Returns the number of queued bytes. Before a bound spawn, check that
-    /// the peer has [`Feature::BoundSpawns`].
+    /// Queues a remote spawn for process `from`. Returns the number of queued bytes.
     ///
     /// # Errors
     /// [`TooLarge`] if the arguments are larger than the peer accepts in one frame.
@@ -445,17 +410,7 @@ impl Outgoing {
         Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, false)))
     }
 
-    /// [`spawn`](Self::spawn) that asks the peer to make `from` the parent of the child. A peer of a release that does
-    /// not know this starts the child without a parent.
-    ///
-    /// # Errors
-    /// As [`spawn`](Self::spawn).
-    pub fn spawn_supervised(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
-        self.track_spawn(from, request)?;
-        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, true)))
-    }
-
-    /// [`spawn_supervised`](Self::spawn_supervised) on the node that runs `at`, which must have [`Feature::ChildStarts`].
+    /// [`spawn`](Self::spawn) on the node that runs `at`.
     /// The loss of the connection ends the call [`ChildStart::report`].
     ///
     /// # Errors
@@ -472,12 +427,8 @@ impl Outgoing {
         Ok(self.put(from, |lane| frame::put_child_spawn(lane, from, request, start)))
     }
 
-    /// Queues the notice that this node is leaving, ahead of the next signal of `from`. Returns the number of queued bytes,
-    /// which is 0 if the peer lacks [`Feature::ChildStarts`].
+    /// Queues the notice that this node is leaving, ahead of the next signal of `from`. Returns the number of queued bytes.
     pub fn leaving(&mut self, from: u64) -> usize {
-        if !self.peer_has(Feature::ChildStarts) {
-            return 0;
-        }
         self.put(from, |lane| frame::put_leaving(lane, from))
     }
 
@@ -510,10 +461,6 @@ impl Outgoing {
             }
         }
 
-        let result = match result {
-            Err(SpawnRefusal::Denied) if !self.peer_has(Feature::Denials) => &Err(fallback::SPAWN),
-            result => result,
-        };
         self.put(child, |lane| frame::put_spawn_reply(lane, child, request.call, result))
     }
 

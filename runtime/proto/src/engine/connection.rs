@@ -82,21 +82,12 @@ pub(crate) struct Certificates {
 /// A query in progress on its bidirectional stream.
 #[derive(Debug)]
 pub(crate) enum Exchange {
-    /// This node sent a query.
-    Querying { purpose: Purpose, query: Writer, answer: Deframer },
+    /// This node sent a query, for the host's call with this number.
+    Querying { call: u64, query: Writer, answer: Deframer },
     /// The peer's query is arriving.
     Receiving(Deframer),
     /// This node owes a reply, or is sending it.
     Replying(Writer),
-}
-
-/// Why this node sent a query.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Purpose {
-    /// For the host's call with this number.
-    Call(u64),
-    /// To learn the features of a peer that announces none.
-    Features,
 }
 
 /// What the peer has sent since this node's last heartbeat. Limits small messages that cause much work.
@@ -142,8 +133,6 @@ pub(crate) struct PeerConnection {
     pub(crate) writing: BTreeSet<StreamId>,
     /// Queries that wait for a stream: the call and the encoded query.
     pub(crate) queued_queries: VecDeque<(u64, Bytes)>,
-    /// The query that finds the peer's features has no stream yet.
-    pub(crate) owes_empty_query: bool,
     pub(crate) watches: Watches,
     /// Replies and withdrawals that the peer has sent in another node's place.
     pub(crate) forgeries: u32,
@@ -159,8 +148,6 @@ pub(crate) struct PeerConnection {
     pub(crate) held: control::NamesVersion,
     /// The peer has sent its members, and then all its names.
     pub(crate) is_introduced: bool,
-    /// The peer has begun to send its names.
-    pub(crate) has_sent_names: bool,
     /// A full transfer of the local names is in progress, and continues after this key.
     pub(crate) paging: Option<Option<Key>>,
     pub(super) names_exchanges: NamesExchanges,
@@ -231,7 +218,6 @@ impl PeerConnection {
             exchanges: FxHashMap::default(),
             writing: BTreeSet::new(),
             queued_queries: VecDeque::new(),
-            owes_empty_query: false,
             watches: Watches::default(),
             forgeries: 0,
             skipped_bytes: 0,
@@ -240,7 +226,6 @@ impl PeerConnection {
             streams_idle: Duration::ZERO,
             held: control::NamesVersion::default(),
             is_introduced: false,
-            has_sent_names: false,
             paging: None,
             names_exchanges: NamesExchanges::default(),
             is_peer_leaving: false,

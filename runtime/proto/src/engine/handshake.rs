@@ -204,7 +204,7 @@ impl Engine {
             Decision::Proceed { connected, replaced } => {
                 self.supersede(now, &verified.id, replaced, host);
                 let held = Some(self.names.copy_version(&verified.id));
-                connection.set_peer(verified);
+                connection.peer = Some(verified);
                 connection.phase = Phase::Confirming;
                 allow_streams(connection);
                 connection.send_control(ControlBody::Welcome(Welcome {
@@ -232,7 +232,7 @@ impl Engine {
         let held = Some(self.names.copy_version(&verified.id));
         connection.held = welcome.held.unwrap_or_default();
         let id = verified.id.clone();
-        connection.set_peer(verified);
+        connection.peer = Some(verified);
         match decision {
             Decision::Proceed { replaced, .. } => {
                 self.supersede(now, &id, replaced, host);

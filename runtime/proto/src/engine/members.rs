@@ -35,7 +35,7 @@ impl Engine {
             // The peer has dialled this node, and this node may have dropped its own dial for it. Beside a live
             // connection this one is a duplicate, whose close frame may have been lost.
             Phase::Confirming => self.peers.live(connection.peer_id().name.as_str()).is_none(),
-            Phase::Live => !connection.is_introduced || connection.features().is_none(),
+            Phase::Live => !connection.is_introduced,
             _ => false,
         });
         let peers = opening.filter_map(|connection| Some(connection.peer.as_ref()?.id.incarnation));

@@ -251,7 +251,6 @@ impl Engine {
         names: control::Names,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
-        connection.has_sent_names = true;
         let forged = self.names.forged_withdrawals(connection.peer_id(), &names);
         if forged > 0 {
             self.count_forgeries(connection, forged, "a withdrawal of another node's name")?;

@@ -13,7 +13,6 @@ use crate::host::{CallError, CallOutcome, Event, Host, PeerConnectionId};
 use crate::limits::NEVER;
 use crate::signal::Delivery;
 use crate::wire::control::{ControlBody, NamesExchange};
-use crate::wire::features::Feature;
 
 /// The exchanges on one connection.
 #[derive(Debug, Default)]
@@ -31,7 +30,7 @@ pub(super) struct NamesExchanges {
 impl Engine {
     /// Exchanges names with a peer. The result arrives as [`Event::CallEnded`] with the same `call`, at the latest when the
     /// timeout expires. After a success, the peer has this node's names as of this call, and this node has the names that
-    /// the peer had after that. The result is [`CallError::Refused`] if the peer lacks [`Feature::NamesExchanges`].
+    /// the peer had after that.
     pub fn exchange_names(
         &mut self,
         now: Instant,
@@ -43,9 +42,6 @@ impl Engine {
         let error = match live(&mut self.connections, connection) {
             None => CallError::NotSent,
             Some(_) if self.calls.len() >= self.limits.calls_max => CallError::TooMany,
-            Some(entry) if !entry.features().is_some_and(|all| all.contains(Feature::NamesExchanges)) => {
-                CallError::Refused(format!("the node runs a release without {}", Feature::NamesExchanges))
-            }
             Some(entry) => {
                 let exchanges = &mut entry.names_exchanges;
                 // A peer that never answers must not let expired calls pile up.

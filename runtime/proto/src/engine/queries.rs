@@ -10,7 +10,7 @@ use prost::Message;
 use quinn_proto::{Dir, ReadError, StreamId, VarInt};
 
 use super::access::Authorizer;
-use super::connection::{Exchange, PeerConnection, Phase, Purpose, Stop, live};
+use super::connection::{Exchange, PeerConnection, Phase, Stop, live};
 use super::state::Engine;
 use crate::access::{Rate, Request};
 use crate::connection::close::{CloseCode, CloseReason};
@@ -20,13 +20,11 @@ use crate::limits::{CONTROL_FRAME_BYTES_MAX, NEVER};
 use crate::signal::TargetRef;
 use crate::wire::codec::Deframer;
 use crate::wire::control;
-use crate::wire::features::Feature;
 use crate::wire::query::{Query, QueryDenied, QueryReply, QueryReplyKind};
 
 impl Engine {
     /// Sends a query to a peer. The result arrives as [`Event::CallEnded`] with the same `call`, at the
-    /// latest when the timeout expires. If the peer lacks [`Feature::Queries`], nothing is sent, and the result is
-    /// [`CallError::Refused`].
+    /// latest when the timeout expires.
     pub fn query(
         &mut self,
         now: Instant,
@@ -39,9 +37,8 @@ impl Engine {
         let error = match live(&mut self.connections, connection) {
             None => CallError::NotSent,
             Some(_) if self.calls.len() >= self.limits.calls_max => CallError::TooMany,
-            Some(entry) if lacks_queries(entry) => unsupported(),
             Some(entry) => {
-                // A peer that allows no stream, or does not tell its features, must not let expired queries pile up.
+                // A peer that allows no stream must not let expired queries pile up.
                 while entry.queued_queries.pop_front_if(|(call, _)| !self.calls.contains(*call)).is_some() {}
 
                 self.calls.insert(call, connection.index, now + timeout.min(NEVER));
@@ -67,22 +64,6 @@ impl Engine {
         self.mark_dirty(connection.index);
     }
 
-    /// Ends the queries that have waited for the peer's features, if it turns out not to read them.
-    pub(super) fn refuse_unsupported_queries(
-        &mut self,
-        connection: &mut PeerConnection,
-        host: &mut impl Host,
-    ) {
-        if !lacks_queries(connection) {
-            return;
-        }
-        for (call, _) in connection.queued_queries.drain(..) {
-            if self.calls.complete(call, connection.id.index) {
-                host.event(Event::CallEnded { call, result: Err(unsupported()) });
-            }
-        }
-    }
-
     /// A query stream has data.
     pub(super) fn read_query_stream(
         &mut self,
@@ -92,7 +73,7 @@ impl Engine {
         host: &mut impl Host,
     ) -> Result<(), Stop> {
         let (asked, deframer) = match connection.exchanges.get_mut(&id) {
-            Some(Exchange::Querying { purpose, answer, .. }) => (Some(*purpose), answer),
+            Some(Exchange::Querying { call, answer, .. }) => (Some(*call), answer),
             Some(Exchange::Receiving(query)) => (None, query),
             // The query has overtaken the end of the handshake, and is read after it.
             None if connection.phase < Phase::Live => return Ok(()),
@@ -129,11 +110,13 @@ impl Engine {
         read_end(connection, id)?;
 
         match asked {
-            Some(purpose) => {
+            Some(call) => {
                 connection.exchanges.remove(&id);
                 // What cannot be decoded counts as a reply of an unknown kind.
                 let reply = QueryReply::decode(&frame[..]).unwrap_or_default();
-                self.handle_reply(connection, purpose, reply, host);
+                if self.calls.complete(call, connection.id.index) {
+                    host.event(Event::CallEnded { call, result: answered(reply) });
+                }
             }
             None => match Query::decode(&frame[..]) {
                 Ok(query) => self.handle_query(now, connection, id, query, host),
@@ -144,22 +127,6 @@ impl Engine {
             },
         }
         Ok(())
-    }
-
-    fn handle_reply(
-        &mut self,
-        connection: &mut PeerConnection,
-        purpose: Purpose,
-        reply: QueryReply,
-        host: &mut impl Host,
-    ) {
-        match purpose {
-            Purpose::Features => self.features_answered(connection, &reply, host),
-            Purpose::Call(call) if self.calls.complete(call, connection.id.index) => {
-                host.event(Event::CallEnded { call, result: answered(reply) });
-            }
-            Purpose::Call(_) => {}
-        }
     }
 
     /// Passes a query to the host, or denies it.
@@ -197,14 +164,6 @@ fn reply_at_once(connection: &mut PeerConnection, id: StreamId, kind: QueryReply
     connection.writing.insert(id);
 }
 
-fn lacks_queries(connection: &PeerConnection) -> bool {
-    connection.features().is_some_and(|features| !features.contains(Feature::Queries))
-}
-
-fn unsupported() -> CallError {
-    CallError::Refused("the node runs a release that cannot read this request; upgrade that node".to_owned())
-}
-
 /// Reads to the end of the stream after its only frame. Until then QUIC keeps the stream, and the peer cannot
 /// open another.
 fn read_end(connection: &mut PeerConnection, id: StreamId) -> Result<(), Stop> {
@@ -236,18 +195,14 @@ fn visible(letter: char) -> String {
 
 /// Opens streams for waiting queries, and writes pending queries and replies.
 pub(super) fn write(connection: &mut PeerConnection) {
-    if connection.owes_empty_query
-        && let Some(id) = connection.quic.streams().open(Dir::Bi)
-    {
-        connection.owes_empty_query = false;
-        begin(connection, id, Purpose::Features, encode(&Query::default()));
-    }
     while !connection.queued_queries.is_empty()
-        && connection.features().is_some()
         && let Some(id) = connection.quic.streams().open(Dir::Bi)
     {
         let (call, bytes) = connection.queued_queries.pop_front().expect("not empty");
-        begin(connection, id, Purpose::Call(call), bytes);
+        let mut query = Writer::new(id);
+        query.push(bytes);
+        connection.exchanges.insert(id, Exchange::Querying { call, query, answer: Deframer::default() });
+        connection.writing.insert(id);
     }
 
     let PeerConnection { writing, exchanges, quic, .. } = connection;
@@ -269,13 +224,6 @@ pub(super) fn write(connection: &mut PeerConnection) {
         }
         false
     });
-}
-
-fn begin(connection: &mut PeerConnection, id: StreamId, purpose: Purpose, bytes: Bytes) {
-    let mut query = Writer::new(id);
-    query.push(bytes);
-    connection.exchanges.insert(id, Exchange::Querying { purpose, query, answer: Deframer::default() });
-    connection.writing.insert(id);
 }
 
 fn encode(message: &impl Message) -> Bytes {

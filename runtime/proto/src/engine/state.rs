@@ -30,7 +30,7 @@ use crate::id::{ClusterName, NodeId, NodeName};
 use crate::limits::{Limits, TCP_DATAGRAM_BYTES_MAX};
 use crate::route::{PathKind, Route, StreamCommand, TcpMode};
 use crate::wire::control;
-use crate::wire::features::{Feature, Features};
+use crate::wire::features::Features;
 
 /// The network side of one node.
 pub struct Engine {
@@ -175,10 +175,7 @@ impl Engine {
             expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,
-            features: Features::ALL
-                .without(Feature::Encodings)
-                .without(Feature::TraceContexts)
-                .without(Feature::ChildStarts),
+            features: Features::ALL,
             application_version: String::new(),
             cluster,
             limits,

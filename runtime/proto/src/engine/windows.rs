@@ -11,7 +11,6 @@ use super::connection::PeerConnection;
 use super::state::Engine;
 use crate::connection::close::CloseReason;
 use crate::wire::control::{ControlBody, Widened};
-use crate::wire::features::Feature;
 
 /// Which ends of a connection are wide.
 #[derive(Debug, Default)]
@@ -50,8 +49,7 @@ impl Engine {
             let growth_bytes = self.limits.window_growth_bytes();
             // The other half is left for memory that cannot be refused without closing a connection.
             let has_memory = self.held_bytes + growth_bytes <= limits.held_bytes_max / 2;
-            let features = connection.sender.budget.peer_features();
-            if !has_memory || !features.is_some_and(|features| features.contains(Feature::WideWindows)) {
+            if !has_memory {
                 return Ok(());
             }
 

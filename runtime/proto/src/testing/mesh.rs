@@ -207,7 +207,7 @@ impl Mesh {
             config.membership.addrs.push(addr);
         }
         self.nodes.push(Node {
-            engine: engine(config),
+            engine: Engine::new(config),
             host: RecordingHost { elapsed: self.elapsed(), ..RecordingHost::default() },
             addr,
             state: State::Running,
@@ -224,7 +224,7 @@ impl Mesh {
         let elapsed = self.elapsed();
         let entry = &mut self.nodes[node];
         config.membership.addrs = vec![entry.addr];
-        entry.engine = engine(config);
+        entry.engine = Engine::new(config);
         entry.host = RecordingHost { elapsed, ..RecordingHost::default() };
         entry.state = State::Running;
         entry.backlog.clear();
@@ -267,7 +267,7 @@ impl Mesh {
         let budget = budget.expect("a live connection was reported");
 
         // One per connection, as in a node: it has the senders' lanes.
-        let queue = || Outgoing::for_connection(16 << 20, budget.clone());
+        let queue = || Outgoing::new(16 << 20);
         let outgoing = self.outgoing.entry((from, connection)).or_insert_with(queue);
         put(outgoing);
         // As in a node, the sender counts the bytes that it queues, and the engine subtracts them when they
@@ -522,13 +522,4 @@ impl Mesh {
         self.random ^= self.random << 17;
         self.random % below
     }
-}
-
-/// An engine with all features.
-fn engine(config: EngineConfig) -> Engine {
-    let mut engine = Engine::new(config);
-    engine.announce_encodings();
-    engine.announce_trace_contexts();
-    engine.announce_child_starts();
-    engine
 }

@@ -29,7 +29,7 @@ pub struct Hello {
     /// Highest protocol version that the node supports.
     #[prost(uint32, tag = "2")]
     pub version_max: u32,
-    /// The [bits](super::features::Features::bits) of the node's features; 0 if it does not announce them.
+    /// The [bits](super::features::Features::bits) of the node's features.
     #[prost(fixed64, tag = "3")]
     pub features: u64,
     /// The cluster of the node.

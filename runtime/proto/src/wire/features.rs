@@ -1,38 +1,34 @@
 //! What a peer understands beyond the core of the protocol. Each node announces its features in its hello.
 //!
 //! An addition to the protocol gets a feature if a peer without it would close the connection, or would ignore something
-//! that the sender relies on. The sender then checks the feature first.
+//! that the sender relies on. The sender then checks [`Engine::features_of`](crate::engine::Engine::features_of) first.
+//! Once no supported release lacks a feature, it joins [`Features::REQUIRED`], and the checks go. Its bit is still
+//! announced, because older peers look for it.
 
 use std::fmt;
 
-/// A part of the protocol that a peer may lack. Its number is its bit in the hello, and is never reused.
+/// An extension of the protocol. Its number is its bit in the hello, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Feature {
-    /// The peer reads a [`Query`](super::query::Query). Without it, queries are refused and not sent.
+    /// The peer reads a [`Query`](super::query::Query).
     Queries = 0,
-    /// The peer reads the statuses and the exit reason that say "denied" or "limited". Without it, the peer gets the
-    /// closest one that it knows.
+    /// The peer reads the statuses and the exit reason that say "denied" or "limited".
     Denials = 1,
-    /// The peer kills a [bound](crate::spawn::SpawnRequest::bound) child when the connection ends. Without it, such a
-    /// spawn must not be sent.
+    /// The peer kills a [bound](crate::spawn::SpawnRequest::bound) child when the connection ends.
     BoundSpawns = 2,
-    /// The peer starts each connection with an update of its names, even an empty one. Without it, a dial does not wait
-    /// for that update.
+    /// The peer starts each connection with an update of its names, even an empty one.
     FirstUpdate = 3,
-    /// The peer reads [marks](super::mark) on requests and replies, and bodies in CBOR. Without it, the peer is sent
-    /// postcard, and no cause of a refusal.
+    /// The peer reads [marks](super::mark) on requests and replies, and bodies in CBOR.
     Encodings = 4,
-    /// The peer reads [relayed datagrams](super::relay). Without it, clients cannot reach the peer through a relay.
+    /// The peer reads [relayed datagrams](super::relay).
     Relay = 5,
-    /// The peer reads a [trace context](super::trace_context) behind a request. Without it, the request is sent alone.
+    /// The peer reads a [trace context](super::trace_context) behind a request.
     TraceContexts = 6,
-    /// The peer answers a [`NamesExchange`](super::control::NamesExchange). Without it, nothing waits until the peer knows a name.
+    /// The peer answers a [`NamesExchange`](super::control::NamesExchange).
     NamesExchanges = 7,
-    /// The peer reads a [`ChildStart`](crate::spawn::ChildStart), and the notice that a node is leaving. Without it, a supervised
-    /// child counts as started once it is spawned.
+    /// The peer reads a [`ChildStart`](crate::spawn::ChildStart), and the notice that a node is leaving.
     ChildStarts = 8,
-    /// The peer reads [`Widened`](super::control::Widened). Without it, a connection keeps its first windows.
+    /// The peer reads [`Widened`](super::control::Widened).
     WideWindows = 9,
 }
 
@@ -55,23 +51,6 @@ impl Feature {
     }
 }
 
-impl fmt::Display for Feature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Queries => "queries",
-            Self::Denials => "denials",
-            Self::BoundSpawns => "bound spawns",
-            Self::FirstUpdate => "the first update of names",
-            Self::Encodings => "encodings",
-            Self::Relay => "relayed connections",
-            Self::TraceContexts => "trace contexts",
-            Self::NamesExchanges => "exchanges of names",
-            Self::ChildStarts => "reports on the starts of children",
-            Self::WideWindows => "wide windows",
-        })
-    }
-}
-
 /// A set of [`Feature`]s.
 ///
 /// ```
@@ -85,16 +64,16 @@ impl fmt::Display for Feature {
 pub struct Features(u64);
 
 impl Features {
-    /// No feature.
-    pub const NONE: Self = Self(0);
     /// The features of this build.
     pub const ALL: Self = Self::of(&Feature::ALL);
+    /// The features of release 0.1.6, which are the first ten. A peer that lacks one of them is refused.
+    pub const REQUIRED: Self = Self((1 << 10) - 1);
 
     /// The set of these features.
     #[must_use]
     pub const fn of(features: &[Feature]) -> Self {
         match features {
-            [] => Self::NONE,
+            [] => Self(0),
             [first, rest @ ..] => Self(first.bit() | Self::of(rest).0),
         }
     }
@@ -103,12 +82,6 @@ impl Features {
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
         Self(bits & Self::ALL.0)
-    }
-
-    /// The set with this feature.
-    #[must_use]
-    pub const fn with(self, feature: Feature) -> Self {
-        Self(self.0 | feature.bit())
     }
 
     /// The set without this feature.
@@ -127,6 +100,12 @@ impl Features {
     #[must_use]
     pub const fn contains(self, feature: Feature) -> bool {
         self.0 & feature.bit() != 0
+    }
+
+    /// Whether the set has every feature of `other`.
+    #[must_use]
+    pub const fn contains_all(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
     }
 
     /// The features, in the order of their bits.

@@ -1,7 +1,6 @@
 //! What a frame says about a typed request or its reply, besides the [`Signal`](crate::signal::Signal).
 //!
-//! Only peers with [`Feature::Encodings`](super::features::Feature::Encodings) are sent marks. A body without one is
-//! whatever the server's `encode` has made, by default postcard.
+//! A body without a mark is whatever the server's `encode` has made, by default postcard.
 
 /// Bytes of a [`Mark::Cause`]. A longer one is cut.
 pub const CAUSE_BYTES_MAX: usize = 256;
@@ -24,8 +23,7 @@ pub enum Encoding {
     Cbor = 1,
     /// The application's own.
     Custom = 2,
-    /// A request in any other encoding, followed by its [trace context](super::trace_context). Only for peers with
-    /// [`Feature::TraceContexts`](super::features::Feature::TraceContexts).
+    /// A request in any other encoding, followed by its [trace context](super::trace_context).
     Traced = 3,
 }
 

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use regatta_proto::engine::{Engine, MemberStatus};
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::{Incarnation, NodeId, NodeName};
-use regatta_proto::wire::features::Features;
 use tokio::sync::oneshot;
 
 use super::engine::is_in_engine;
@@ -124,19 +123,6 @@ impl Core {
             Ok(false) => Err(ForgetError::Unknown { node: node.to_owned() }),
             Err(_) => Err(ForgetError::Connected { node: node.to_owned() }),
         }
-    }
-
-    /// What a peer understands, once that is known. `None` if the connection ends or the timeout expires first.
-    pub(crate) async fn features_within(&self, peer: &Outbox, timeout: Duration) -> Option<Features> {
-        let mut changes = self.changes.subscribe();
-        let known = async {
-            while peer.budget.peer_features().is_none() {
-                self.peers.by_connection(peer.connection)?;
-                changes.changed().await.ok()?;
-            }
-            peer.budget.peer_features()
-        };
-        tokio::time::timeout(timeout, known).await.ok().flatten()
     }
 
     /// The incarnation of a member without a connection that can be dialled when a message is sent to it.

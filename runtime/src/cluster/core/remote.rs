@@ -12,7 +12,6 @@ use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::limits::{LONG_ANSWERS_BYTES_MAX, NEVER};
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
-use regatta_proto::wire::features::Feature;
 use regatta_proto::wire::mark::{Encoding, Mark};
 use regatta_proto::wire::trace_context::TraceContext;
 use tokio::time::{Instant, timeout_at};
@@ -102,12 +101,6 @@ impl Remote for RemoteNodes {
         body: Bytes,
     ) -> Result<(), SendError> {
         self.request_in(None, from, to, name, reference, body)
-    }
-
-    fn reads_marks(&self, to: Pid) -> Result<bool, SendError> {
-        // The features are unknown only for a release that announces none, and has no marks.
-        let features = self.core()?.outbox_to(to.incarnation())?.budget.peer_features();
-        Ok(features.is_some_and(|features| features.contains(Feature::Encodings)))
     }
 
     fn marked(

@@ -35,7 +35,7 @@ impl Core {
     }
 
     /// Begins the exchanges at once. The future ends when each peer has answered or is disconnected, or after `timeout`.
-    /// It does not wait for a peer of a release without exchanges. Returns the peers that have answered.
+    /// Returns the peers that have answered.
     pub(crate) fn exchange_names(
         &self,
         peers: &[Arc<Outbox>],

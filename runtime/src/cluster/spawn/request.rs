@@ -6,7 +6,6 @@ use std::time::Duration;
 use regatta_proto::host::{CallError, CallOutcome, PeerConnectionId};
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
-use regatta_proto::wire::features::Feature;
 use tokio::time::Instant;
 
 use super::report::{AwaitedReport, Init};
@@ -26,8 +25,7 @@ pub struct SpawnRemote {
     /// Monitors the child from the calling process. Ignored outside of a process. Default `false`.
     pub monitor: bool,
     /// Binds the child to the connection: its node kills it when the connection to this node ends. Unlike a link, this
-    /// cannot be trapped, and outlasts the calling process. A node that cannot do this is not asked
-    /// ([`SpawnError::Unsupported`]). Default `false`.
+    /// cannot be trapped, and outlasts the calling process. Default `false`.
     pub bound: bool,
     /// Gives the child this global name before it runs. Of the spawns that connected nodes make under one name, one succeeds.
     /// Default `None`.
@@ -171,15 +169,6 @@ impl Core {
         if order.is_supervised && self.read_engine(|engine| engine.is_lost_or_leaving(outbox.connection)) {
             return Err(SpawnRefusal::Limited.into());
         }
-        if order.request.bound {
-            let features = self.features_within(&outbox, left()).await;
-            if !features.ok_or(SendError::NoConnection)?.contains(Feature::BoundSpawns) {
-                return Err(SpawnError::Unsupported(Feature::BoundSpawns));
-            }
-        }
-        if !outbox.budget.peer_features().is_some_and(|features| features.contains(Feature::ChildStarts)) {
-            order.start = None;
-        }
         order.request.deadline = left();
 
         let init = match &order.start {
@@ -211,7 +200,6 @@ impl Core {
 
         let queued = self.push(outbox, |outgoing| match &order.start {
             Some(start) => outgoing.spawn_child(caller, outbox.peer.incarnation, &order.request, start),
-            None if order.is_supervised => outgoing.spawn_supervised(caller, &order.request),
             None => outgoing.spawn(caller, &order.request),
         });
         if let Err(error) = queued {

@@ -45,7 +45,7 @@ impl Outbox {
         Self {
             peer,
             connection,
-            outgoing: Mutex::new(Some(Outgoing::for_connection(message_bytes_max, budget.clone()))),
+            outgoing: Mutex::new(Some(Outgoing::new(message_bytes_max))),
             budget,
             scheduled: AtomicBool::new(false),
             message_bytes_max,

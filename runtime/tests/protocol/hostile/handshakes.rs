@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use prost::Message;
 use quinn_proto::{ClientConfig, Dir, StreamId};
-use regatta::cluster::Features;
 use regatta::{Incarnation, Limits, NodeId};
 use regatta_proto::host::Event;
 use regatta_proto::limits::STATELESS_DATAGRAMS_MAX;
 use regatta_proto::testing::Mesh;
 use regatta_proto::wire::control::{Confirm, Control, ControlBody, Hello};
+use regatta_proto::wire::features::Features;
 use regatta_proto::wire::query::{Query, QueryReply, QueryReplyKind};
 
 use super::cluster::{STEP, addr};
@@ -219,16 +219,16 @@ fn read(dialer: &mut Dialer, id: StreamId) -> Vec<u8> {
 
 #[test]
 fn queries_that_cannot_be_decoded_are_refused_and_the_connection_stays() {
-    /// How the release without features asks for a list of processes.
-    const OLD_QUESTION: &[u8] = &[5, 0, 0, 0, 0x0a, 3, 0x10, 0xe8, 7];
+    /// Its first field has bytes where a query has its version.
+    const MALFORMED: &[u8] = &[5, 0, 0, 0, 0x0a, 3, 0x10, 0xe8, 7];
 
     let (mut mesh, config) = world(&Limits::default());
-    let (mut dialer, _) = open(&mut mesh, &config, Hello { features: 0, ..hello("x", 9) });
+    let (mut dialer, _) = open(&mut mesh, &config, hello("x", 9));
     // More than the streams that a peer may have open, so each refusal has freed its stream.
     for _ in 0..40 {
         let id = dialer.quic.streams().open(Dir::Bi).expect("a stream is free");
         let mut stream = dialer.quic.send_stream(id);
-        assert_eq!((stream.write(OLD_QUESTION), stream.finish()), (Ok(OLD_QUESTION.len()), Ok(())));
+        assert_eq!((stream.write(MALFORMED), stream.finish()), (Ok(MALFORMED.len()), Ok(())));
         assert_eq!(dialer.run_for(&mut mesh, 6 * STEP), None);
 
         let reply = QueryReply::decode(&read(&mut dialer, id)[4..]).expect("a reply");

@@ -114,8 +114,7 @@ impl Engine {
                 "the relay has denied the connection; it needs the right attach:observe there"
             }
             Some(Hop::Unreachable) => {
-                "the relay cannot pass the connection on: the node is not connected to it or runs an earlier release, \
-                 or the relay is at its limit"
+                "the relay cannot pass the connection on: the node is not connected to it, or the relay is at its limit"
             }
             Some(_) => "the client has left the relay",
             None => "the connection to the relay has ended",

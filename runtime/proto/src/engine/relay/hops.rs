@@ -9,7 +9,6 @@ use crate::engine::connection::{PeerConnection, Phase, live};
 use crate::engine::state::Engine;
 use crate::host::{Host, PeerConnectionId};
 use crate::route::{NUMBER, PathKind};
-use crate::wire::features::Feature;
 use crate::wire::relay::{Hop, Part, Relayed};
 
 impl Engine {
@@ -91,9 +90,7 @@ impl Engine {
 impl PeerConnection {
     /// Whether circuits can go through this connection.
     pub(super) fn may_carry(&self) -> bool {
-        self.phase == Phase::Live
-            && self.route.kind() != PathKind::Relay
-            && self.features().is_some_and(|features| features.contains(Feature::Relay))
+        self.phase == Phase::Live && self.route.kind() != PathKind::Relay
     }
 
     /// Whether the node at one end of this connection relays for a client at the other.

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::attach::{Dropped, GetHealth, GetStatus, ListPeers};
-use regatta::cluster::{Feature, MemberStatus};
+use regatta::cluster::MemberStatus;
 use tokio::time::{Instant, sleep};
 
 use super::{all_pages, query};
 use crate::protocol::nodes::world::{addr, assert_within, calm, connect, ms, seeded};
 
 #[test]
-fn a_node_tells_its_version_addresses_features_and_certificate() {
+fn a_node_tells_its_version_addresses_and_certificate() {
     for (letters, expected_nodes) in [(1, 2), (64, 3), (65, 4)] {
         seeded(async |_, world| {
             let version = "v".repeat(letters);
@@ -39,14 +39,6 @@ fn a_node_tells_its_version_addresses_features_and_certificate() {
                 health.concerns.iter().any(|it| it.kind == "quorum"),
                 expected_nodes > 3,
                 "a concern about a minority"
-            );
-            let features = here.peer_features("there").expect("features");
-            let others =
-                vec![Feature::Queries, Feature::BoundSpawns, Feature::FirstUpdate, Feature::Encodings];
-            assert_eq!(
-                features.without(Feature::Denials).iter().take(4).collect::<Vec<_>>(),
-                others,
-                "the features but one"
             );
 
             let certificate = query(&there.attach(), GetStatus {}).await.expect("it answers").certificate;

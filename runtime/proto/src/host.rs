@@ -34,44 +34,11 @@ pub struct PeerConnectionId {
 /// The node that runs the engine.
 pub trait Host {
     /// Delivers a signal to a local process. It was sent by a remote process, or the loss of a connection
-    /// caused it. The result matters only for messages.
-    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery;
-
-    /// [`deliver`](Self::deliver) for a request or reply with a mark. Peers send those only after
-    /// [`Engine::announce_encodings`](crate::engine::Engine::announce_encodings). The default drops the mark.
-    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
-        drop(mark);
-        self.deliver(from, to, signal);
-    }
+    /// caused it. Only a request or reply can have a mark. The result matters only for messages.
+    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Option<Mark>) -> Delivery;
 
     /// Handles an event.
     fn event(&mut self, event: Event);
-
-    /// Takes the place of [`Event::SpawnRequested`] for an admitted spawn whose caller is to be the parent of the child.
-    /// The default handles it as that event.
-    fn supervised_spawn_requested(
-        &mut self,
-        connection: PeerConnectionId,
-        caller: Pid,
-        request: SpawnRequest,
-        spawner: Principal,
-    ) {
-        self.event(Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) });
-    }
-
-    /// [`supervised_spawn_requested`](Self::supervised_spawn_requested) for a supervisor that waits for a report. Peers send
-    /// those only after [`Engine::announce_child_starts`](crate::engine::Engine::announce_child_starts). The default sends none.
-    fn child_spawn_requested(
-        &mut self,
-        connection: PeerConnectionId,
-        caller: Pid,
-        request: SpawnRequest,
-        spawner: Principal,
-        start: ChildStart,
-    ) {
-        drop(start);
-        self.supervised_spawn_requested(connection, caller, request, spawner);
-    }
 
     /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.
     fn wall_ms(&self) -> u64;
@@ -364,6 +331,8 @@ pub enum Event {
         caller: Pid,
         /// The request.
         request: SpawnRequest,
+        /// Set if the caller waits until the child has started.
+        start: Option<ChildStart>,
         /// The peer, if it may spawn. Otherwise the refusal to reply with.
         admitted: Result<Principal, SpawnRefusal>,
     },

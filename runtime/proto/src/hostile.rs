@@ -134,12 +134,12 @@ impl Hostile {
                     args: body,
                 };
                 if number.is_multiple_of(2) {
-                    frame::put_spawn(&mut out, from, &request, false);
+                    frame::put_spawn(&mut out, from, &request, None);
                 } else {
                     let predecessors =
                         self.some(|this| Pid::new(Incarnation::from_raw(this.incarnation()), to));
                     let start = ChildStart::new(Reference::from_raw(to), predecessors);
-                    frame::put_child_spawn(&mut out, from, &request, &start);
+                    frame::put_spawn(&mut out, from, &request, Some(&start));
                 }
             }
             6 => frame::put_request(

@@ -1,7 +1,7 @@
 //! The protocol engine of Regatta: the whole network side of a node as one value, without I/O.
 //!
-//! Applications use the crate `regatta`, which runs this engine over a UDP socket. Use this crate to run a node in an
-//! event loop or a simulator of your own, or to read and write Regatta's frames. `docs/WIRE.md` describes the bytes.
+//! **This crate is internal to Regatta, and any release may change its API.** Applications use the crate `regatta`, which
+//! runs this engine over a socket, and re-exports the types that they need. `docs/WIRE.md` describes the bytes.
 //!
 //! | To | Start with |
 //! |---|---|

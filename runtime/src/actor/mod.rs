@@ -137,7 +137,7 @@ pub use mailbox::{MailboxLimits, OverflowPolicy};
 pub use process::{IntoExitReason, ProcessHandle};
 pub use receive_marker::ReceiveMarker;
 pub use received::Received;
-pub use remote::{AckFuture, DeliveryMode, HolderFuture, Remote};
+pub use remote::{AckFuture, DeliveryMode, HolderFuture, Remote, RequestHead};
 pub use runtime::Runtime;
 pub use spawn::SpawnOptions;
 pub use timers::TimerRef;

@@ -18,7 +18,7 @@ use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
-use regatta_proto::wire::mark::{Encoding, Mark};
+use regatta_proto::wire::mark::Encoding;
 use regatta_proto::wire::trace_context::TraceContext;
 
 use super::cell::TRACKED;
@@ -32,6 +32,23 @@ pub enum DeliveryMode {
     Unordered,
     /// In one datagram, which may be lost.
     Datagram,
+}
+
+/// A typed request to another node, without its body.
+#[derive(Debug, Clone, Copy)]
+pub struct RequestHead<'a> {
+    /// The serial of the sender.
+    pub(crate) from: u64,
+    /// The server, or with a `name`, any pid of its node.
+    pub(crate) to: Pid,
+    /// The name under which the server is registered on that node.
+    pub(crate) name: Option<&'a Name>,
+    /// Makes the request a call: if the connection is lost, the runtime gets a `Down` with this reference.
+    pub(crate) reference: Option<Reference>,
+    /// The mark of the body.
+    pub(crate) encoding: Option<Encoding>,
+    /// The distributed trace that the request belongs to.
+    pub(crate) cause: Option<&'a TraceContext>,
 }
 
 /// The result of [`Remote::acked`].
@@ -51,102 +68,31 @@ pub trait Remote: Send + Sync + 'static {
     /// unless there is no connection ([`SendError::NoConnection`], [`SendError::StaleIncarnation`]).
     fn signal(&self, from: u64, to: Pid, signal: Signal) -> Result<(), SendError>;
 
-    /// Queues a typed request to `to`, or to the process that is registered as `name` on the node of `to`.
-    /// Never blocks.
-    ///
-    /// With a reference, the request is a call: if the connection is lost, the runtime gets a `Down` with the
-    /// reference.
+    /// Queues a typed request. Never blocks. The caller uses the buffer of the body again, which may be left empty, except
+    /// after [`SendError::Busy`].
     ///
     /// # Errors
     /// [`SendError`]; the request was not queued.
-    fn request(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        body: Bytes,
-    ) -> Result<(), SendError>;
+    fn request(&self, head: &RequestHead<'_>, body: &mut Vec<u8>) -> Result<(), SendError>;
 
-    /// Queues a request or reply with a mark, as [`request`](Self::request) and [`signal`](Self::signal) do.
-    /// The default drops the mark.
-    ///
-    /// # Errors
-    /// [`SendError`]; the signal was not queued.
-    fn marked(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        signal: Signal,
-        mark: Mark,
-    ) -> Result<(), SendError> {
-        drop(mark);
-        match signal {
-            Signal::Request { reference, body } => self.request(from, to, name, reference, body),
-            signal => self.signal(from, to, signal),
-        }
-    }
-
-    /// Queues a request whose body is in a buffer that the caller uses again. The buffer may be left empty, except after
-    /// [`SendError::Busy`]. The default passes a copy to [`request`](Self::request) or [`marked`](Self::marked).
-    ///
-    /// # Errors
-    /// [`SendError`]; the request was not queued.
-    fn request_from_buffer(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        encoding: Option<Encoding>,
-        body: &mut Vec<u8>,
-    ) -> Result<(), SendError> {
-        let body = Bytes::copy_from_slice(body);
-        match encoding.map(Mark::Encoding) {
-            Some(mark) => self.marked(from, to, name, Signal::Request { reference, body }, mark),
-            None => self.request(from, to, name, reference, body),
-        }
-    }
-
-    /// [`request_from_buffer`](Self::request_from_buffer) within a distributed trace. The default drops the context.
-    ///
-    /// # Errors
-    /// [`SendError`]; the request was not queued.
-    #[expect(clippy::too_many_arguments, reason = "those of `request_from_buffer`, and one more")]
-    fn traced_request(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        encoding: Option<Encoding>,
-        body: &mut Vec<u8>,
-        cause: &TraceContext,
-    ) -> Result<(), SendError> {
-        let _ = cause;
-        self.request_from_buffer(from, to, name, reference, encoding, body)
-    }
-
-    /// Queues a reply whose body is in a buffer that the caller uses again. The buffer may be left empty. The default passes
-    /// its content to [`signal`](Self::signal) or [`marked`](Self::marked).
+    /// Queues a reply. The caller uses the buffer of the body again, which may be left empty.
     ///
     /// # Errors
     /// [`SendError`]; the reply was not queued.
-    fn reply_from_buffer(
+    fn reply(
         &self,
         from: u64,
         to: Pid,
         reference: Reference,
         encoding: Option<Encoding>,
         body: &mut Vec<u8>,
-    ) -> Result<(), SendError> {
-        let reply = Signal::Reply { reference, result: Ok(std::mem::take(body).into()) };
-        match encoding.map(Mark::Encoding) {
-            Some(mark) => self.marked(from, to, None, reply, mark),
-            None => self.signal(from, to, reply),
-        }
-    }
+    ) -> Result<(), SendError>;
+
+    /// Queues the reply that a request could not be decoded, for this cause.
+    ///
+    /// # Errors
+    /// There is no connection.
+    fn refuse(&self, from: u64, to: Pid, reference: Reference, cause: &str) -> Result<(), SendError>;
 
     /// The name of the connected node with this incarnation, for the log. The default knows none.
     fn node_name(&self, incarnation: Incarnation) -> Option<NodeName> {

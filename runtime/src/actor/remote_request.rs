@@ -75,7 +75,7 @@ impl RemoteRequest {
         let Some(reference) = self.take_reference() else { return Ok(()) };
         let sent = match self.runtime().remote() {
             Some(remote) if !self.is_from_operator() => {
-                remote.reply_from_buffer(self.server.serial(), self.from, reference, encoding, body)
+                remote.reply(self.server.serial(), self.from, reference, encoding, body)
             }
             _ => self.send(reference, Ok(std::mem::take(body).into()), encoding.map(Mark::Encoding)),
         };
@@ -116,8 +116,9 @@ impl RemoteRequest {
 
         let remote = rt.remote().ok_or(SendError::NoConnection)?;
         match mark {
-            Some(mark) => remote.marked(self.server.serial(), self.from, None, reply, mark),
-            None => remote.signal(self.server.serial(), self.from, reply),
+            Some(Mark::Cause(cause)) => remote.refuse(self.server.serial(), self.from, reference, &cause),
+            // Replies with an encoding take the way of `reply`.
+            _ => remote.signal(self.server.serial(), self.from, reply),
         }
     }
 

@@ -24,7 +24,7 @@ use crate::actor::pending_calls::CallEnd;
 use crate::actor::propagation::Traced;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::{Encoded, PendingMessage};
-use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError, send_budget};
+use crate::actor::{Context, ProcessHandle, Remote, RequestHead, Runtime, SendError, send_budget};
 
 /// Where a request goes.
 enum Route<'a> {
@@ -63,16 +63,12 @@ impl<'a> Outbound<'a> {
         remote: &dyn Remote,
         reference: Option<Reference>,
     ) -> Result<Option<usize>, CallError> {
-        let Self { from, to, name, .. } = *self;
+        let Self { from, to, name, cause, .. } = *self;
         let mut unsent = self.unsent.take().expect("a request is queued once");
 
-        let body = &mut unsent.body.0;
-        let len = body.len();
-        let sent = match self.cause {
-            None => remote.request_from_buffer(from, to, name, reference, unsent.encoding, body),
-            Some(cause) => remote.traced_request(from, to, name, reference, unsent.encoding, body, cause),
-        };
-        match sent {
+        let head = RequestHead { from, to, name, reference, encoding: unsent.encoding, cause };
+        let len = unsent.body.0.len();
+        match remote.request(&head, &mut unsent.body.0) {
             Ok(()) => Ok(Some(len)),
             Err(SendError::Busy) => {
                 self.unsent = Some(unsent);

@@ -36,7 +36,14 @@ fn all_connections_of_a_certificate_share_its_rate() {
         mesh.send(node, "a", |outgoing| {
             for call in (1..=30).map(reference) {
                 outgoing
-                    .request(1, TargetRef::Name("ok/1"), Incarnation::from_raw(1), Some(call), Bytes::new())
+                    .request(
+                        None,
+                        1,
+                        TargetRef::Name("ok/1"),
+                        Incarnation::from_raw(1),
+                        Some(call),
+                        Bytes::new(),
+                    )
                     .expect("it fits");
             }
         });

@@ -384,7 +384,7 @@ fn long_requests_are_the_same_on_a_slow_path_where_they_leave_their_lane() {
     let body = Bytes::from_iter((0..=250).cycle().take(40 * KIB));
     mesh.send(0, "b", |out| {
         for encoding in [None, Some(Encoding::Cbor)] {
-            out.request_in(encoding, 1, SINK, there.incarnation(), Some(reference(5)), body.clone())
+            out.request(encoding, 1, SINK, there.incarnation(), Some(reference(5)), body.clone())
                 .expect("it fits");
         }
     });

@@ -26,10 +26,16 @@ fn request(call: u64) -> SpawnRequest {
     }
 }
 
+/// Process 1 of `a` sends the request to `b`.
+fn send(mesh: &mut Mesh, request: &SpawnRequest) {
+    let at = pid(mesh, 1, 0).incarnation();
+    mesh.send(0, "b", |out| assert!(out.spawn(1, at, request, None).is_ok()));
+}
+
 /// Requests a child, and waits until the peer has received the request.
 fn ask(mesh: &mut Mesh, call: u64) -> (PeerConnectionId, regatta::Pid, SpawnRequest) {
     let wanted = request(call);
-    mesh.send(0, "b", |out| assert!(out.spawn(1, &wanted).is_ok()));
+    send(mesh, &wanted);
     let asked = |node: &Node| {
         node.host.events.iter().find_map(|event| match event {
             Event::SpawnRequested { connection, caller, request, .. } if request.call == call => {
@@ -161,7 +167,7 @@ fn late_refusals_and_unwatched_late_children_are_not_reported() {
     let mut mesh = connected_pair(1);
     let (_, caller, refused) = ask(&mut mesh, 7);
     let unwatched = SpawnRequest { link: false, monitor: None, ..request(8) };
-    mesh.send(0, "b", |out| assert!(out.spawn(1, &unwatched).is_ok()));
+    send(&mut mesh, &unwatched);
     mesh.run_for(2 * refused.deadline);
     mesh.send(1, "a", |out| {
         out.spawn_reply(0, caller, &refused, &Err(SpawnRefusal::NoFactory));
@@ -262,9 +268,10 @@ fn a_request_on_a_lost_connection_is_not_sent() {
     let connection = mesh.nodes[0].connection("b").expect("they are connected");
     mesh.act(1, |now, engine, host| engine.shutdown(now, host));
     assert!(mesh.run_until(SOON, |mesh| mesh.nodes[0].downs() == 1));
+    let at = pid(&mesh, 1, 0).incarnation();
     mesh.act(0, |now, engine, host| {
         let mut out = Outgoing::new(1 << 20);
-        assert!(out.spawn(1, &request(7)).is_ok());
+        assert!(out.spawn(1, at, &request(7), None).is_ok());
         engine.flush(now, connection, &mut out, host);
     });
     assert_eq!(outcomes(&mesh, 7), [Err(regatta_proto::host::CallError::NotSent)]);

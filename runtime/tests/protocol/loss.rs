@@ -53,7 +53,7 @@ fn entangle(mesh: &mut Mesh) {
             deadline: DEADLINE,
             args: Bytes::new(),
         };
-        assert!(out.spawn(1, &request).is_ok());
+        assert!(out.spawn(1, b5.incarnation(), &request, None).is_ok());
     });
     let connection = mesh.nodes[0].connection("b").expect("they are connected");
     mesh.act(0, |now, engine, host| {

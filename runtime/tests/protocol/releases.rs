@@ -105,7 +105,7 @@ fn deny_everything(mesh: &mut Mesh) {
             out.signal(1, target, signal).expect("it fits");
         }
         out.message_with_ack(1, TargetRef::Serial(1), Bytes::new(), 4, SOON).expect("it fits");
-        out.spawn(1, &spawn).expect("it fits");
+        out.spawn(1, target.incarnation(), &spawn, None).expect("it fits");
     });
     mesh.run_for(MOMENT);
 
@@ -136,8 +136,7 @@ fn small_and_large_requests_keep_their_marks_and_their_order() {
     let sent = [(Encoding::Custom, 100_000), (Encoding::Cbor, 1)];
     mesh.send(0, "b", |out| {
         for (encoding, len) in sent {
-            out.request_in(Some(encoding), 1, TargetRef::Name("cart"), at, None, vec![0; len].into())
-                .expect("it fits");
+            out.request(Some(encoding), 1, TargetRef::Name("cart"), at, None, vec![0; len]).expect("it fits");
         }
     });
     mesh.run_for(SOON);

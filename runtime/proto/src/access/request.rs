@@ -111,7 +111,7 @@ impl Request {
         match frame {
             FrameBody::Signal { signal, .. } | FrameBody::Marked { signal, .. } => Self::of_signal(signal),
             FrameBody::Bulk { bulk_kind, .. } => Self::of_signal(&bulk_kind.with(bytes::Bytes::new())),
-            FrameBody::Spawn(_) | FrameBody::ChildSpawn { .. } => Self::Spawn,
+            FrameBody::Spawn { .. } => Self::Spawn,
             // It only explains the exit that follows it.
             FrameBody::Leaving => Self::LinkExit,
             FrameBody::SpawnReply { .. } => Self::SpawnReply,

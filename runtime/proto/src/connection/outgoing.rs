@@ -11,11 +11,11 @@ use bytes::{Bytes, BytesMut};
 
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
-use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
+use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{ChildStart, SpawnRefusal, SpawnRequest};
 use crate::wire::datagram;
 use crate::wire::frame::{self, BulkKind};
-use crate::wire::mark::{Encoding, Mark};
+use crate::wire::mark::Encoding;
 use crate::wire::trace_context::TraceContext;
 
 /// What the engine must remember about a frame in case the connection is lost.
@@ -159,38 +159,6 @@ impl Outgoing {
         }
     }
 
-    /// Queues a typed request to a process on the node that runs `at`. Returns the number of queued bytes. If
-    /// the request has a reference, the loss of the connection ends the call.
-    ///
-    /// # Errors
-    /// [`TooLarge`] if the peer does not accept a body of this size.
-    pub fn request(
-        &mut self,
-        from: u64,
-        to: TargetRef<'_>,
-        at: Incarnation,
-        reference: Option<Reference>,
-        body: Bytes,
-    ) -> Result<usize, TooLarge> {
-        self.request_in(None, from, to, at, reference, body)
-    }
-
-    /// [`request`](Self::request) with the encoding of its body.
-    ///
-    /// # Errors
-    /// [`TooLarge`] if the peer does not accept a body of this size.
-    pub fn request_in(
-        &mut self,
-        encoding: Option<Encoding>,
-        from: u64,
-        to: TargetRef<'_>,
-        at: Incarnation,
-        reference: Option<Reference>,
-        body: Bytes,
-    ) -> Result<usize, TooLarge> {
-        self.request_with(encoding, from, to, at, reference, body)
-    }
-
     /// Appends a trace context to the body of a request, and returns the encoding that the body has then. It stays as it is
     /// if the peer would find it too large.
     pub fn add_context(
@@ -206,12 +174,14 @@ impl Outgoing {
         Some(Encoding::Traced)
     }
 
-    /// [`request_in`](Self::request_in) for any body. A small one is copied, and only a large one becomes [`Bytes`].
+    /// Queues a typed request to a process on the node that runs `at`. Returns the number of queued bytes. If
+    /// the request has a reference, the loss of the connection ends the call. A small body is copied, and only a large
+    /// one becomes [`Bytes`].
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
     #[inline]
-    pub fn request_with(
+    pub fn request(
         &mut self,
         encoding: Option<Encoding>,
         from: u64,
@@ -236,12 +206,12 @@ impl Outgoing {
         Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, encoding, &body)))
     }
 
-    /// Queues a reply to the process with the serial `to`, as [`request_with`](Self::request_with) does a request.
+    /// Queues a reply to the process with the serial `to`, as [`request`](Self::request) does a request.
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
     #[inline]
-    pub fn reply_with(
+    pub fn reply(
         &mut self,
         encoding: Option<Encoding>,
         from: u64,
@@ -263,28 +233,9 @@ impl Outgoing {
         Ok(self.put(from, |lane| frame::put_reply(lane, from, to, reference, encoding, &body)))
     }
 
-    /// Queues a reply with a mark. Returns the number of queued bytes. The mark is left out if it does not go with this
-    /// reply.
-    ///
-    /// # Errors
-    /// [`TooLarge`] if the peer does not accept a body of this size.
-    pub fn marked_reply(
-        &mut self,
-        from: u64,
-        to: Pid,
-        reply: Signal,
-        mark: &Mark,
-    ) -> Result<usize, TooLarge> {
-        let serial = to.serial();
-        match (reply, mark) {
-            (Signal::Reply { reference, result: Ok(body) }, &Mark::Encoding(encoding)) => {
-                self.reply_with(Some(encoding), from, serial, reference, body)
-            }
-            (Signal::Reply { reference, result: Err(ReplyError::BadRequest) }, Mark::Cause(cause)) => {
-                Ok(self.put(from, |lane| frame::put_refusal(lane, from, serial, reference, cause)))
-            }
-            (reply, _) => self.signal(from, to, reply),
-        }
+    /// Queues the reply [`BadRequest`](crate::signal::ReplyError::BadRequest) with its cause. Returns the number of queued bytes.
+    pub fn refusal(&mut self, from: u64, to: u64, reference: Reference, cause: &str) -> usize {
+        self.put(from, |lane| frame::put_refusal(lane, from, to, reference, cause))
     }
 
     /// Queues a message to a group. Returns the number of queued bytes.
@@ -371,6 +322,7 @@ impl Outgoing {
             Signal::Request { reference, body } => {
                 let body = body.clone();
                 return self.request(
+                    None,
                     from,
                     TargetRef::Serial(to.serial()),
                     to.incarnation(),
@@ -379,7 +331,7 @@ impl Outgoing {
                 );
             }
             Signal::Reply { reference, result: Ok(body) } => {
-                return self.reply_with(None, from, to.serial(), *reference, body.clone());
+                return self.reply(None, from, to.serial(), *reference, body.clone());
             }
             Signal::Reply { .. } => None,
             Signal::Link => Some(Track::Linked { local: from, remote: to }),
@@ -401,46 +353,39 @@ impl Outgoing {
         Ok(self.put(from, |lane| frame::put_signal(lane, from, to.serial(), &signal)))
     }
 
-    /// Queues a remote spawn for process `from`. Returns the number of queued bytes.
+    /// Queues a remote spawn for process `from`, on the node that runs `at`. Returns the number of queued bytes. With a
+    /// `start`, the loss of the connection also ends the call [`ChildStart::report`].
     ///
     /// # Errors
     /// [`TooLarge`] if the arguments are larger than the peer accepts in one frame.
-    pub fn spawn(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
-        self.track_spawn(from, request)?;
-        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, false)))
-    }
-
-    /// [`spawn`](Self::spawn) on the node that runs `at`.
-    /// The loss of the connection ends the call [`ChildStart::report`].
-    ///
-    /// # Errors
-    /// As [`spawn`](Self::spawn).
-    pub fn spawn_child(
+    pub fn spawn(
         &mut self,
         from: u64,
         at: Incarnation,
         request: &SpawnRequest,
-        start: &ChildStart,
+        start: Option<&ChildStart>,
     ) -> Result<usize, TooLarge> {
-        self.track_spawn(from, request)?;
-        self.tracks.push(Track::Asking { caller: from, reference: start.report, target: Pid::new(at, 0) });
-        Ok(self.put(from, |lane| frame::put_child_spawn(lane, from, request, start)))
+        let max = self.message_bytes_max.min(BULK_BYTES_MIN);
+        if request.args.len() > max {
+            return Err(TooLarge { len: request.args.len(), max });
+        }
+
+        let SpawnRequest { call, link, monitor, deadline, .. } = *request;
+        let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
+        self.tracks.push(Track::Call { call, from, deadline_ms, link, monitor });
+        if let Some(start) = start {
+            self.tracks.push(Track::Asking {
+                caller: from,
+                reference: start.report,
+                target: Pid::new(at, 0),
+            });
+        }
+        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, start)))
     }
 
     /// Queues the notice that this node is leaving, ahead of the next signal of `from`. Returns the number of queued bytes.
     pub fn leaving(&mut self, from: u64) -> usize {
         self.put(from, |lane| frame::put_leaving(lane, from))
-    }
-
-    fn track_spawn(&mut self, from: u64, request: &SpawnRequest) -> Result<(), TooLarge> {
-        let max = self.message_bytes_max.min(BULK_BYTES_MIN);
-        if request.args.len() > max {
-            return Err(TooLarge { len: request.args.len(), max });
-        }
-        let deadline_ms = u64::try_from(request.deadline.as_millis()).unwrap_or(u64::MAX);
-        let (call, link, monitor) = (request.call, request.link, request.monitor);
-        self.tracks.push(Track::Call { call, from, deadline_ms, link, monitor });
-        Ok(())
     }
 
     /// Queues the reply to a remote spawn, as the first frame of `child` (0 if none was started), and notes

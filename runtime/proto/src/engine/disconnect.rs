@@ -119,6 +119,7 @@ impl Engine {
                         pid(remote),
                         TargetRef::Serial(local),
                         Signal::LinkExit(ExitReason::NoConnection),
+                        None,
                     );
                 }
                 LostWatch::Unlink { local, remote, .. } if planted!(UnlinkRace) => {
@@ -126,17 +127,23 @@ impl Engine {
                         pid(remote),
                         TargetRef::Serial(local),
                         Signal::LinkExit(ExitReason::NoConnection),
+                        None,
                     );
                 }
                 // The peer forgot its half of the link together with the connection, which is as exact as an
                 // acknowledgement.
                 LostWatch::Unlink { local, remote, id } => {
-                    host.deliver(pid(remote), TargetRef::Serial(local), Signal::UnlinkAck { id });
+                    host.deliver(pid(remote), TargetRef::Serial(local), Signal::UnlinkAck { id }, None);
                 }
                 LostWatch::Monitor { .. } if planted!(DownLost) => {}
                 LostWatch::Monitor { watcher, target, reference } => {
                     let reason = ExitReason::NoConnection;
-                    host.deliver(target, TargetRef::Serial(watcher), Signal::Down { reference, reason });
+                    host.deliver(
+                        target,
+                        TargetRef::Serial(watcher),
+                        Signal::Down { reference, reason },
+                        None,
+                    );
                 }
                 LostWatch::Watcher { target, watcher, reference } => {
                     host.event(Event::WatcherLost { target, watcher: pid(watcher), reference });

@@ -73,7 +73,7 @@ impl Engine {
                     let mut authorizer =
                         Authorizer { now, node: &mut self.access, peer: &mut connection.access };
                     if authorizer.check(request, to, host).is_ok() {
-                        host.deliver(from, to, Signal::Message(body));
+                        host.deliver(from, to, Signal::Message(body), None);
                     }
                 }
                 Datagram::Relayed(hop) => self.hop_received(connection, hop)?,

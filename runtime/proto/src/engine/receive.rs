@@ -235,20 +235,10 @@ impl<H: Host> Inbox<'_, H> {
                 let body: Bytes = body.expect("a stub is ready with its body");
                 self.signal(from, to, bulk_kind.with(body), bulk_kind.encoding().map(Mark::Encoding));
             }
-            FrameBody::Spawn(request) => match self.admit_spawn(&request) {
-                Ok(spawner) if frame::is_supervised(frame) => {
-                    self.host.supervised_spawn_requested(connection, from, request, spawner);
-                }
-                admitted => {
-                    self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
-                }
-            },
-            FrameBody::ChildSpawn { request, start } => match self.admit_spawn(&request) {
-                Ok(spawner) => self.host.child_spawn_requested(connection, from, request, spawner, start),
-                admitted => {
-                    self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
-                }
-            },
+            FrameBody::Spawn { request, start } => {
+                let admitted = self.admit_spawn(&request);
+                self.host.event(Event::SpawnRequested { connection, caller: from, request, start, admitted });
+            }
             FrameBody::Leaving => *self.is_peer_leaving = true,
             FrameBody::SpawnReply { call, result } => self.spawned(call, result.map(|()| from)),
             FrameBody::AckRequest { call } => self.ack_requested(from.serial(), call)?,
@@ -273,7 +263,7 @@ impl<H: Host> Inbox<'_, H> {
     fn message(&mut self, from: Pid, to: TargetRef<'_>, body: Bytes, ordered: bool) {
         self.signals += 1;
         let delivery = match self.authorizer.check(Request::Message, to, self.host) {
-            Ok(()) => self.host.deliver(from, to, Signal::Message(body)),
+            Ok(()) => self.host.deliver(from, to, Signal::Message(body), None),
             Err(_) => Delivery::Denied,
         };
         if (ordered || planted!(AckOfAnother))
@@ -306,10 +296,7 @@ impl<H: Host> Inbox<'_, H> {
             }
             return;
         }
-        if let Some(mark) = mark {
-            return self.host.deliver_marked(from, to, signal, mark);
-        }
-        self.host.deliver(from, to, signal);
+        self.host.deliver(from, to, signal, mark);
     }
 
     /// Frees the names of a process before any local process learns of its end. Their withdrawal takes another stream.

@@ -82,15 +82,21 @@ impl Engine {
                         remote,
                         TargetRef::Serial(local),
                         Signal::LinkExit(ExitReason::NoConnection),
+                        None,
                     );
                 }
                 Track::Unlinking { local, remote, id } => {
-                    host.deliver(remote, TargetRef::Serial(local), Signal::UnlinkAck { id });
+                    host.deliver(remote, TargetRef::Serial(local), Signal::UnlinkAck { id }, None);
                 }
                 Track::Monitoring { watcher, reference, target }
                 | Track::Asking { caller: watcher, reference, target } => {
                     let reason = ExitReason::NoConnection;
-                    host.deliver(target, TargetRef::Serial(watcher), Signal::Down { reference, reason });
+                    host.deliver(
+                        target,
+                        TargetRef::Serial(watcher),
+                        Signal::Down { reference, reason },
+                        None,
+                    );
                 }
                 Track::Watched { target, watcher, reference } => {
                     host.event(Event::WatcherLost { target, watcher, reference });

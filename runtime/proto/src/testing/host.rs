@@ -35,12 +35,7 @@ impl RecordingHost {
 }
 
 impl Host for RecordingHost {
-    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
-        self.marks.push(mark);
-        self.deliver(from, to, signal);
-    }
-
-    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
+    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Option<Mark>) -> Delivery {
         let to = match to {
             TargetRef::Serial(serial) => Target::Serial(serial),
             TargetRef::Name(name) => Target::Name(name.parse().expect("tests use names")),
@@ -48,6 +43,7 @@ impl Host for RecordingHost {
         };
         let missing = matches!(to, Target::Serial(serial) if self.missing.contains(&serial));
         self.delivered.push((from, to, signal));
+        self.marks.extend(mark);
         if missing { Delivery::NoProc } else { Delivery::Delivered }
     }
 

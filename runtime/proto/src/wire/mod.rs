@@ -1,8 +1,5 @@
 //! The wire format. Lane frames have a compact binary encoding; control messages and heartbeats are protobuf.
 //! See `docs/WIRE.md`.
-//!
-//! These types follow the wire, so a later release may add fields and variants. End literals with
-//! `..Default::default()`, and give a `match` an arm for the rest.
 
 pub(crate) mod address;
 pub mod codec;

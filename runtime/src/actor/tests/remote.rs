@@ -9,10 +9,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
-use regatta_proto::signal::Signal;
+use regatta_proto::signal::{ReplyError, Signal};
+use regatta_proto::wire::mark::Encoding;
 
 use super::world::{Probe, dead, parked};
-use crate::actor::{AckFuture, DeliveryMode, Received, Remote, Runtime, SendError};
+use crate::actor::{AckFuture, DeliveryMode, Received, Remote, RequestHead, Runtime, SendError};
 
 /// Records all signals to other nodes.
 #[derive(Default)]
@@ -45,15 +46,24 @@ impl Remote for RecordingRemote {
         Ok(())
     }
 
-    fn request(
+    fn request(&self, head: &RequestHead<'_>, body: &mut Vec<u8>) -> Result<(), SendError> {
+        let body = std::mem::take(body).into();
+        self.signal(head.from, head.to, Signal::Request { reference: head.reference, body })
+    }
+
+    fn reply(
         &self,
         from: u64,
         to: Pid,
-        _: Option<&Name>,
-        reference: Option<Reference>,
-        body: Bytes,
+        reference: Reference,
+        _: Option<Encoding>,
+        body: &mut Vec<u8>,
     ) -> Result<(), SendError> {
-        self.signal(from, to, Signal::Request { reference, body })
+        self.signal(from, to, Signal::Reply { reference, result: Ok(std::mem::take(body).into()) })
+    }
+
+    fn refuse(&self, from: u64, to: Pid, reference: Reference, _: &str) -> Result<(), SendError> {
+        self.signal(from, to, Signal::Reply { reference, result: Err(ReplyError::BadRequest) })
     }
 
     fn node(&self, _: &NodeName) -> Option<Incarnation> {

@@ -10,7 +10,6 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
-use regatta_proto::spawn::{ChildStart, SpawnRequest};
 use regatta_proto::wire::mark::Mark;
 
 use super::shared::Core;
@@ -64,11 +63,6 @@ impl<'a> NodeHost<'a> {
         }
     }
 
-    fn spawn(&mut self, connection: PeerConnectionId, principal: Principal, order: SpawnOrder) {
-        self.core.children.lock().reserve(&principal);
-        self.work.push(Work::Spawn { peer: Spawner { connection, principal }, order });
-    }
-
     fn changed(&self) {
         self.core.changed();
     }
@@ -76,9 +70,10 @@ impl<'a> NodeHost<'a> {
 
 impl Host for NodeHost<'_> {
     #[inline(always)]
-    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
+    fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Option<Mark>) -> Delivery {
         let may_be_marked = self.core.runtime.is_tracing() && !matches!(signal, Signal::TraceMark { .. });
         let delivered = match to {
+            _ if mark.is_some() => self.core.runtime.deliver_typed(from, to, signal, mark),
             TargetRef::Serial(serial) => self.core.runtime.deliver(from, serial, signal),
             TargetRef::Name(name) => self.core.runtime.deliver_named(from, name, signal),
             TargetRef::Group(group) => {
@@ -99,40 +94,9 @@ impl Host for NodeHost<'_> {
         }
     }
 
-    #[inline(always)]
-    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
-        let may_be_traced = self.core.runtime.is_tracing();
-        let _counted = self.core.runtime.deliver_typed(from, to, signal, Some(mark));
-        if may_be_traced {
-            self.core.runtime.trace_unmark(from);
-        }
-    }
-
     fn event(&mut self, event: Event) {
         // It wakes tasks of the program. A waker that panics must not leave the engine half changed.
         let _panic = foreign::catch(|| self.handle(event));
-    }
-
-    fn supervised_spawn_requested(
-        &mut self,
-        connection: PeerConnectionId,
-        caller: Pid,
-        request: SpawnRequest,
-        spawner: Principal,
-    ) {
-        self.spawn(connection, spawner, SpawnOrder { caller, request, is_supervised: true, start: None });
-    }
-
-    fn child_spawn_requested(
-        &mut self,
-        connection: PeerConnectionId,
-        caller: Pid,
-        request: SpawnRequest,
-        spawner: Principal,
-        start: ChildStart,
-    ) {
-        let is_supervised = request.link;
-        self.spawn(connection, spawner, SpawnOrder { caller, request, is_supervised, start: Some(start) });
     }
 
     fn wall_ms(&self) -> u64 {
@@ -244,14 +208,13 @@ impl NodeHost<'_> {
             Event::ConfirmationLost { name, serial, token } => {
                 self.work.push(Work::NameUnconfirmed { loss: core.loss(name, serial), token });
             }
-            Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) } => {
-                self.spawn(
-                    connection,
-                    spawner,
-                    SpawnOrder { caller, request, is_supervised: false, start: None },
-                );
+            Event::SpawnRequested { connection, caller, request, start, admitted: Ok(principal) } => {
+                core.children.lock().reserve(&principal);
+                let is_supervised = start.is_some() && request.link;
+                let order = SpawnOrder { caller, request, is_supervised, start };
+                self.work.push(Work::Spawn { peer: Spawner { connection, principal }, order });
             }
-            Event::SpawnRequested { connection, caller, request, admitted: Err(refusal) } => {
+            Event::SpawnRequested { connection, caller, request, admitted: Err(refusal), .. } => {
                 core.reply_to_spawn(connection, caller, &request, Err(refusal));
             }
             Event::AckRequested { connection, call, delivery } => {

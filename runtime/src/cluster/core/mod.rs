@@ -13,7 +13,7 @@
 //! | `host` | the node as its engine sees it |
 //! | `driven` | the node as its network loop drives it |
 //! | `remote` | the node as its runtime sees it: the way to processes of other nodes |
-//! | `body` | the forms in which `remote` hands a body to a connection |
+//! | `body` | a body in its sender's buffer, as `remote` hands it to a connection |
 //! | `dialing` | connects to other nodes, on request or when a message is first sent |
 //! | `calls` | spawns and acknowledged messages that await their outcome |
 //! | `shutdown` | the end of a node: its unique processes first, then its applications, then its connections |

@@ -10,16 +10,14 @@ use regatta_proto::connection::flow::Flow;
 use regatta_proto::connection::outgoing::GroupMessage;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::limits::{LONG_ANSWERS_BYTES_MAX, NEVER};
-use regatta_proto::signal::Signal;
-use regatta_proto::signal::TargetRef;
-use regatta_proto::wire::mark::{Encoding, Mark};
-use regatta_proto::wire::trace_context::TraceContext;
+use regatta_proto::signal::{ReplyError, Signal, TargetRef};
+use regatta_proto::wire::mark::Encoding;
 use tokio::time::{Instant, timeout_at};
 
-use super::body::{Body, Lent, Traced};
+use super::body::Lent;
 use super::shared::Core;
 use crate::actor::message_kind::{MessageKind, Summary};
-use crate::actor::{AckFuture, DeliveryMode, HolderFuture, Remote, SendError, foreign};
+use crate::actor::{AckFuture, DeliveryMode, HolderFuture, Remote, RequestHead, SendError, foreign};
 use crate::cluster::state::concerns::Concern;
 use crate::cluster::state::life::Stage;
 
@@ -33,32 +31,6 @@ pub(crate) struct RemoteNodes {
 impl RemoteNodes {
     fn core(&self) -> Result<Arc<Core>, SendError> {
         self.node.upgrade().ok_or(SendError::NoConnection)
-    }
-
-    fn request_in(
-        &self,
-        encoding: Option<Encoding>,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        mut body: impl Body,
-    ) -> Result<(), SendError> {
-        let core = self.core()?;
-        let outbox = core.outbox_to(to.incarnation())?;
-        if !outbox.admit(Flow::Ordered(from), body.len()) {
-            return Err(SendError::Busy);
-        }
-
-        let target = name.map_or(TargetRef::Serial(to.serial()), |name| TargetRef::Name(name.as_str()));
-        if core.runtime.is_tracing() {
-            let summary = Summary::of_request(reference.is_some(), None, &body).encoded_as(encoding);
-            core.trace_signal(&outbox, from, target, &summary, true);
-        }
-        core.push(&outbox, |outgoing| {
-            let encoding = body.complete(outgoing, encoding);
-            outgoing.request_with(encoding, from, target, to.incarnation(), reference, body)
-        })
     }
 }
 
@@ -92,80 +64,27 @@ impl Remote for RemoteNodes {
         core.push(&outbox, |outgoing| outgoing.signal(from, to, signal))
     }
 
-    fn request(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        body: Bytes,
-    ) -> Result<(), SendError> {
-        self.request_in(None, from, to, name, reference, body)
-    }
-
-    fn marked(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        signal: Signal,
-        mark: Mark,
-    ) -> Result<(), SendError> {
-        let encoding = if let Mark::Encoding(encoding) = mark { Some(encoding) } else { None };
-        if let Signal::Request { reference, body } = signal {
-            return self.request_in(encoding, from, to, name, reference, body);
-        }
-
+    fn request(&self, head: &RequestHead<'_>, body: &mut Vec<u8>) -> Result<(), SendError> {
+        let RequestHead { from, to, name, reference, encoding, cause } = *head;
         let core = self.core()?;
-        let outbox = core.peers.find(to.incarnation())?;
-        if signal.is_answer() && outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
-            // The peer reads too slowly to be sent causes.
-            return self.signal(from, to, signal);
+        let outbox = core.outbox_to(to.incarnation())?;
+        if !outbox.admit(Flow::Ordered(from), body.len()) {
+            return Err(SendError::Busy);
         }
 
-        if core.runtime.is_tracing()
-            && let Some(summary) = Summary::of_signal(&signal)
-        {
-            core.trace_signal(
-                &outbox,
-                from,
-                TargetRef::Serial(to.serial()),
-                &summary.encoded_as(encoding),
-                true,
-            );
+        let target = name.map_or(TargetRef::Serial(to.serial()), |name| TargetRef::Name(name.as_str()));
+        if core.runtime.is_tracing() {
+            let summary = Summary::of_request(reference.is_some(), None, body).encoded_as(encoding);
+            core.trace_signal(&outbox, from, target, &summary, true);
         }
-        if signal.is_answer() {
-            return core.answer(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark));
-        }
-        core.push(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark))
+        core.push(&outbox, |outgoing| {
+            // The context is added only now, because a request that was not admitted is offered again.
+            let encoding = cause.map_or(encoding, |cause| outgoing.add_context(cause, encoding, body));
+            outgoing.request(encoding, from, target, to.incarnation(), reference, Lent(body))
+        })
     }
 
-    fn request_from_buffer(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        encoding: Option<Encoding>,
-        body: &mut Vec<u8>,
-    ) -> Result<(), SendError> {
-        self.request_in(encoding, from, to, name, reference, Lent(body))
-    }
-
-    fn traced_request(
-        &self,
-        from: u64,
-        to: Pid,
-        name: Option<&Name>,
-        reference: Option<Reference>,
-        encoding: Option<Encoding>,
-        body: &mut Vec<u8>,
-        cause: &TraceContext,
-    ) -> Result<(), SendError> {
-        self.request_in(encoding, from, to, name, reference, Traced { body, cause })
-    }
-
-    fn reply_from_buffer(
+    fn reply(
         &self,
         from: u64,
         to: Pid,
@@ -180,7 +99,24 @@ impl Remote for RemoteNodes {
             let summary = Summary::new(MessageKind::Reply, None, body).encoded_as(encoding);
             core.trace_signal(&outbox, from, TargetRef::Serial(to.serial()), &summary, true);
         }
-        core.push(&outbox, |outgoing| outgoing.reply_with(encoding, from, to.serial(), reference, Lent(body)))
+        core.push(&outbox, |outgoing| outgoing.reply(encoding, from, to.serial(), reference, Lent(body)))
+    }
+
+    fn refuse(&self, from: u64, to: Pid, reference: Reference, cause: &str) -> Result<(), SendError> {
+        let core = self.core()?;
+        let outbox = core.peers.find(to.incarnation())?;
+        let reply = Signal::Reply { reference, result: Err(ReplyError::BadRequest) };
+        if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
+            // The peer reads too slowly to be sent causes.
+            return self.signal(from, to, reply);
+        }
+
+        if core.runtime.is_tracing()
+            && let Some(summary) = Summary::of_signal(&reply)
+        {
+            core.trace_signal(&outbox, from, TargetRef::Serial(to.serial()), &summary, true);
+        }
+        core.answer(&outbox, |outgoing| Ok(outgoing.refusal(from, to.serial(), reference, cause)))
     }
 
     fn node_name(&self, incarnation: Incarnation) -> Option<NodeName> {

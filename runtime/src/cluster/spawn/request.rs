@@ -198,9 +198,8 @@ impl Core {
             self.awaited.relations.lock().insert(call, Relation { caller, link, monitor });
         }
 
-        let queued = self.push(outbox, |outgoing| match &order.start {
-            Some(start) => outgoing.spawn_child(caller, outbox.peer.incarnation, &order.request, start),
-            None => outgoing.spawn(caller, &order.request),
+        let queued = self.push(outbox, |outgoing| {
+            outgoing.spawn(caller, outbox.peer.incarnation, &order.request, order.start.as_ref())
         });
         if let Err(error) = queued {
             self.call_ended(call, Err(CallError::NotSent));

@@ -79,7 +79,14 @@ impl Attempt {
             Request::Unknown => self.delivers(request, frame(PADDING, &[1, 1], &[])),
             Request::Reply => {
                 self.node_sends(|out| {
-                    out.request(1, TargetRef::Serial(1), to.incarnation(), Some(reference(7)), Bytes::new())
+                    out.request(
+                        None,
+                        1,
+                        TargetRef::Serial(1),
+                        to.incarnation(),
+                        Some(reference(7)),
+                        Bytes::new(),
+                    )
                 });
                 self.delivers(request, frame(REPLY, &[1, 1, 7], &[0]))
             }
@@ -92,7 +99,7 @@ impl Attempt {
                 self.has_event(|event| matches!(event, Event::SpawnRequested { admitted: Ok(_), .. }))
             }
             Request::SpawnReply => {
-                self.node_sends(|out| out.spawn(1, &spawn()));
+                self.node_sends(|out| out.spawn(1, to.incarnation(), &spawn(), None));
                 self.lane(&frame(SPAWN_REPLY, &[1, 0, 7], &[0]));
                 self.has_event(|event| matches!(event, Event::CallEnded { result: Ok(_), .. }))
             }

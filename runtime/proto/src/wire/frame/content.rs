@@ -103,7 +103,12 @@ pub enum FrameBody<'a> {
         bulk_kind: BulkKind,
     },
     /// A remote spawn.
-    Spawn(SpawnRequest),
+    Spawn {
+        /// The spawn.
+        request: SpawnRequest,
+        /// Set if the caller waits until the child has started.
+        start: Option<ChildStart>,
+    },
     /// The reply to a remote spawn. If a child was started, this is the first frame from the child.
     SpawnReply {
         /// The caller's number for the request.
@@ -133,13 +138,6 @@ pub enum FrameBody<'a> {
         signal: Signal,
         /// What the frame says about it.
         mark: Mark,
-    },
-    /// A remote spawn by a supervisor that waits until its child has started.
-    ChildSpawn {
-        /// The spawn.
-        request: SpawnRequest,
-        /// What the supervisor adds.
-        start: ChildStart,
     },
     /// The sender's node or its runtime has begun to shut down.
     Leaving,

@@ -34,13 +34,6 @@ pub(crate) fn is_fence(frame: &[u8]) -> bool {
     matches!(frame, [kind, 0, 0] if kind & !OPTIONAL == kind::FENCE)
 }
 
-/// Whether the sender of a spawn frame is to be the child's parent.
-pub(crate) fn is_supervised(spawn: &[u8]) -> bool {
-    let mut data = spawn;
-    let has_flags = take_head(&mut data).is_ok() && take_number(&mut data, "call").is_ok();
-    has_flags && take_u8(&mut data, "flags").is_ok_and(|flags| flags & 16 != 0)
-}
-
 /// Decodes a frame, as returned by [`Deframer`](crate::wire::codec::Deframer).
 ///
 /// # Errors
@@ -153,13 +146,13 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
         kind::SPAWN => {
             let request = take_spawn(&mut data, frame)?;
             data = &[];
-            FrameBody::Spawn(request)
+            FrameBody::Spawn { request, start: None }
         }
         kind::CHILD_SPAWN => {
             let start = take_child_start(&mut data)?;
             let request = take_spawn(&mut data, frame)?;
             data = &[];
-            FrameBody::ChildSpawn { request, start }
+            FrameBody::Spawn { request, start: Some(start) }
         }
         kind::LEAVING => FrameBody::Leaving,
         kind::SPAWN_REPLY => {

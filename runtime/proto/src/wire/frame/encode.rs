@@ -165,24 +165,17 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
     end(out, start);
 }
 
-/// Appends a remote spawn by process `from`; `is_supervised` if that process is to be the child's parent.
-pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, is_supervised: bool) {
-    let start = begin(out, kind::SPAWN, from, TargetRef::Serial(0));
-    put_spawn_request(out, request, is_supervised);
-    end(out, start);
-}
-
-/// Appends a remote spawn by the supervisor `from`, which waits until the child has started.
-pub(crate) fn put_child_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, child: &ChildStart) {
-    let start = put_number(out, kind::CHILD_SPAWN, from, TargetRef::Serial(0), child.report.raw());
-    let predecessors = child.predecessors.iter().take(ChildStart::PREDECESSORS_MAX);
-    out.put_u8(predecessors.len() as u8);
-    for predecessor in predecessors {
-        out.put_u64_le(predecessor.incarnation().raw());
-        varint::put(out, predecessor.serial());
-    }
-
-    put_spawn_request(out, request, true);
+/// Appends a remote spawn by process `from`. With `child`, that process waits until the child has started.
+pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, child: Option<&ChildStart>) {
+    let start = match child {
+        None => begin(out, kind::SPAWN, from, TargetRef::Serial(0)),
+        Some(child) => {
+            let start = put_number(out, kind::CHILD_SPAWN, from, TargetRef::Serial(0), child.report.raw());
+            put_predecessors(out, child);
+            start
+        }
+    };
+    put_spawn_request(out, request, child.is_some());
     end(out, start);
 }
 
@@ -192,13 +185,22 @@ pub(crate) fn put_leaving(out: &mut BytesMut, from: u64) {
     end(out, start);
 }
 
-fn put_spawn_request(out: &mut BytesMut, request: &SpawnRequest, is_supervised: bool) {
+fn put_predecessors(out: &mut BytesMut, child: &ChildStart) {
+    let predecessors = child.predecessors.iter().take(ChildStart::PREDECESSORS_MAX);
+    out.put_u8(predecessors.len() as u8);
+    for predecessor in predecessors {
+        out.put_u64_le(predecessor.incarnation().raw());
+        varint::put(out, predecessor.serial());
+    }
+}
+
+fn put_spawn_request(out: &mut BytesMut, request: &SpawnRequest, is_child_spawn: bool) {
     varint::put(out, request.call);
     let flags = u8::from(request.link)
         | u8::from(request.monitor.is_some()) << 1
         | u8::from(request.register.is_some()) << 2
         | u8::from(request.bound) << 3
-        | u8::from(is_supervised) << 4;
+        | u8::from(is_child_spawn) << 4;
     out.put_u8(flags);
     varint::put(out, u64::try_from(request.deadline.as_millis()).unwrap_or(varint::MAX).min(varint::MAX));
     if let Some(reference) = request.monitor {

@@ -22,12 +22,12 @@ mod tests;
 pub use self::content::{BulkKind, Frame, FrameBody, FrameError};
 pub use self::decode::read;
 pub(crate) use self::decode::{
-    TypedHead, is_bulk, is_fence, is_message, is_supervised, read_from, read_message, read_typed,
+    TypedHead, is_bulk, is_fence, is_message, read_from, read_message, read_typed,
 };
 pub use self::encode::put_message;
 pub(crate) use self::encode::{
-    put_ack, put_ack_request, put_bulk, put_child_spawn, put_fence, put_leaving, put_refusal, put_reply,
-    put_request, put_signal, put_spawn, put_spawn_reply,
+    put_ack, put_ack_request, put_bulk, put_fence, put_leaving, put_refusal, put_reply, put_request,
+    put_signal, put_spawn, put_spawn_reply,
 };
 pub(crate) use self::queued::{
     batch_stub, begins_with_ack, begins_with_stub, detach_body, first_sender, is_batch_stub, number_of,

@@ -257,13 +257,10 @@ fn a_spawn_and_its_replies_round_trip() {
         deadline: Duration::from_millis(1500),
         args: Bytes::from_static(b"from 10"),
     };
-    for supervised in [false, true] {
-        let mut out = BytesMut::new();
-        put_spawn(&mut out, 6, &request, supervised);
-        let frame = whole(out);
-        assert_eq!(read(&frame).expect("a frame").body, FrameBody::Spawn(request.clone()));
-        assert_eq!(is_supervised(&frame), supervised);
-    }
+    let mut out = BytesMut::new();
+    put_spawn(&mut out, 6, &request, None);
+    assert_eq!(read(&whole(out)).expect("a frame").body, FrameBody::Spawn { request, start: None });
+
     for result in [
         Ok(()),
         Err(SpawnRefusal::NoFactory),
@@ -294,10 +291,10 @@ fn the_bytes_of_a_childs_spawn_and_of_the_notice_of_leaving_are_stable() {
     };
     let start = ChildStart::new(Reference::from_raw(3), vec![Pid::new(Incarnation::from_raw(0x0102), 9)]);
     let mut out = BytesMut::new();
-    put_child_spawn(&mut out, 6, &request, &start);
+    put_spawn(&mut out, 6, &request, Some(&start));
     let frame = whole(out);
     assert_eq!(&frame[..], [20, 6, 0, 3, 1, 2, 1, 0, 0, 0, 0, 0, 0, 9, 7, 17, 50, 1, b'f', b'x']);
-    assert_eq!(read(&frame), Ok(Frame { from: 6, body: FrameBody::ChildSpawn { request, start } }));
+    assert_eq!(read(&frame), Ok(Frame { from: 6, body: FrameBody::Spawn { request, start: Some(start) } }));
     assert_eq!(read(&frame.slice(..9)), Err(FrameError::Short("predecessors")));
 
     let mut out = BytesMut::new();

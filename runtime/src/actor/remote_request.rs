@@ -90,10 +90,10 @@ impl RemoteRequest {
         }
     }
 
-    /// Tells the caller, if there is one, that the request could not be decoded.
-    pub(crate) fn refuse(&self, cause: Option<String>) {
+    /// Tells the caller, if there is one, why the request could not be decoded.
+    pub(crate) fn refuse(&self, cause: String) {
         if let Some(reference) = self.take_reference() {
-            let _lost = self.send(reference, Err(ReplyError::BadRequest), cause.map(Mark::Cause));
+            let _lost = self.send(reference, Err(ReplyError::BadRequest), Some(Mark::Cause(cause)));
         }
     }
 

@@ -207,8 +207,7 @@ impl Runtime {
                     Ok(mut request) => self.call_remote(caller, &mut request, timeout).await,
                     Err(error) => Err(error),
                 };
-                let reply = reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply));
-                if S::DETAILED_ERRORS { reply } else { reply.map_err(CallError::without_cause) }
+                reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply))
             }
             Err(error) => Err(error.into()),
         };
@@ -509,7 +508,7 @@ async fn exit_of(cell: Arc<ProcessCell>, mut deadline: Pin<&mut Deadline<'_>>) -
 fn result_of(ended: CallEnd) -> Result<Encoded, CallError> {
     match ended {
         CallEnd::Reply(reply) => Ok(reply),
-        CallEnd::Refused(cause) => Err(CallError::UnreadableRequest(CodecError::new(cause).bounded())),
+        CallEnd::Refused(cause) => Err(CallError::BadRequest(CodecError::new(cause).bounded())),
         CallEnd::ReplyError(why) => Err(unanswered(why)),
         CallEnd::Down(ExitReason::NoConnection) => Err(CallError::ConnectionLost),
         CallEnd::Down(reason) => Err(CallError::Down(reason)),
@@ -524,8 +523,12 @@ fn unanswered(why: ReplyError) -> CallError {
         ReplyError::NoProc => CallError::NotDelivered(SendError::NoProc),
         ReplyError::Denied => CallError::NotDelivered(SendError::Denied),
         ReplyError::Limited => CallError::NotDelivered(SendError::Limited),
-        ReplyError::BadRequest => CallError::BadRequest,
-        ReplyError::BadReply => CallError::BadReply,
+        ReplyError::BadRequest => {
+            CallError::BadRequest(CodecError::new("the log of that node has the cause"))
+        }
+        ReplyError::BadReply => CallError::BadReply(CodecError::new(
+            "it could not be encoded, or was too large; the log of the server's node has the cause",
+        )),
     }
 }
 

@@ -62,12 +62,10 @@ pub(super) fn request<S: Server, T: Message>(request: &RemoteRequest) -> Option<
     }
 
     let source = if is_from_operator { Source::Json } else { Source::Value };
-    // Programs expect a plain `BadRequest` of postcard, and of servers with their own encoding.
-    let tells_cause = is_from_operator || is_marked && !is_custom;
     let decoded = decode::<S, T>(&request.body, is_custom, |bytes| {
         cbor::decode(bytes, source).map_err(CodecError::new)
     });
-    decoded.map_err(|cause| refuse_request(request, type_name::<S>(), &cause, tells_cause)).ok()
+    decoded.map_err(|cause| refuse_request(request, type_name::<S>(), &cause)).ok()
 }
 
 /// Encodes a reply and sends it.
@@ -94,11 +92,7 @@ pub(super) fn read_reply<S: Server>(
         let cause = cause.bounded();
         let caller = Pid::new(rt.incarnation(), caller);
         rt.refused(Refusal::Reply, Some(type_name::<S>()), server, caller, &cause.to_string());
-        if reply.encoding == Some(Encoding::Cbor) {
-            CallError::UnreadableReply(cause)
-        } else {
-            CallError::BadReply
-        }
+        CallError::BadReply(cause)
     })
 }
 
@@ -152,11 +146,11 @@ fn decode<S: Server, T: DeserializeOwned>(
 }
 
 #[cold]
-fn refuse_request(request: &RemoteRequest, server: &str, cause: &CodecError, tells_cause: bool) {
+fn refuse_request(request: &RemoteRequest, server: &str, cause: &CodecError) {
     let cause = cause.bounded().to_string();
     let what = Refusal::of_request(request.is_call());
     request.runtime().refused(what, Some(server), request.server(), request.from, &cause);
-    request.refuse(tells_cause.then_some(cause));
+    request.refuse(cause);
 }
 
 #[cold]

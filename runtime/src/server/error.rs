@@ -29,15 +29,14 @@ pub enum CallError {
     #[error("the request cannot be encoded: {0}")]
     Encode(CodecError),
     /// The server's node could not decode the request: the two nodes disagree about its type. The server did not see it.
-    /// The log of its node has the cause; for callers, see [`Server::DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
-    #[error("the server's node could not decode the request")]
-    BadRequest,
+    #[error("the server's node could not decode the request: {0}")]
+    BadRequest(CodecError),
     /// The server dropped the [`ReplyTo`](super::ReplyTo) without replying. It may have acted on the request.
     #[error("the server did not reply")]
     NoReply,
     /// The reply could not be encoded or decoded, or was too large. The server has acted on the request.
-    #[error("the reply could not be encoded or decoded, or was too large")]
-    BadReply,
+    #[error("the server has replied, but the reply is unusable: {0}")]
+    BadReply(CodecError),
     /// The server ended before it replied. It may have acted on the request.
     #[error("the server ended: {0}")]
     Down(ExitReason),
@@ -50,12 +49,6 @@ pub enum CallError {
     /// No reply arrived in time. The server may have acted on the request, or may still do so. A late reply is dropped.
     #[error("no reply in time")]
     Timeout,
-    /// [`BadRequest`](Self::BadRequest) with its cause, for a server with [`DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
-    #[error("the server's node could not decode the request: {0}")]
-    UnreadableRequest(CodecError),
-    /// [`BadReply`](Self::BadReply) with its cause, for a server with [`DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
-    #[error("the server has replied, but the reply could not be decoded: {0}")]
-    UnreadableReply(CodecError),
 }
 
 impl CallError {
@@ -68,23 +61,8 @@ impl CallError {
             | Self::CallingSelf
             | Self::TooManyCalls
             | Self::Encode(_)
-            | Self::BadRequest
-            | Self::UnreadableRequest(_) => false,
-            Self::NoReply
-            | Self::BadReply
-            | Self::UnreadableReply(_)
-            | Self::Down(_)
-            | Self::ConnectionLost
-            | Self::Timeout => true,
-        }
-    }
-
-    /// The error that programs of earlier releases expect.
-    pub(super) fn without_cause(self) -> Self {
-        match self {
-            Self::UnreadableRequest(_) => Self::BadRequest,
-            Self::UnreadableReply(_) => Self::BadReply,
-            error => error,
+            | Self::BadRequest(_) => false,
+            Self::NoReply | Self::BadReply(_) | Self::Down(_) | Self::ConnectionLost | Self::Timeout => true,
         }
     }
 
@@ -96,9 +74,9 @@ impl CallError {
             Self::CallingSelf => Failure::CallingSelf,
             Self::TooManyCalls => Failure::TooManyCalls,
             Self::Encode(_) => Failure::Encode,
-            Self::BadRequest | Self::UnreadableRequest(_) => Failure::BadRequest,
+            Self::BadRequest(_) => Failure::BadRequest,
             Self::NoReply => Failure::NoReply,
-            Self::BadReply | Self::UnreadableReply(_) => Failure::BadReply,
+            Self::BadReply(_) => Failure::BadReply,
             Self::Down(_) => Failure::Down,
             Self::ConnectionLost => Failure::ConnectionLost,
             Self::Timeout => Failure::Timeout,

@@ -139,11 +139,6 @@ pub trait Server: Sized + Send + 'static {
     /// server overrides [`encode`](Self::encode) or [`decode`](Self::decode).
     const CODEC: Codec = Codec::Cbor;
 
-    /// Whether callers get the cause if a request or reply cannot be decoded: [`CallError::UnreadableRequest`] and
-    /// [`UnreadableReply`](CallError::UnreadableReply) in place of [`BadRequest`](CallError::BadRequest) and
-    /// [`BadReply`](CallError::BadReply). The node that refuses it logs the cause in any case.
-    const DETAILED_ERRORS: bool = false;
-
     /// Whether a call is dropped if its caller has [given up](ReplyTo::is_waiting) while it was in the mailbox. After a burst,
     /// the server then answers new callers at once, instead of working for those that are gone. The caller cannot tell
     /// whether its call was dropped.

@@ -12,7 +12,7 @@ use super::run::Supervisor;
 use super::spec::ChildKind;
 use crate::actor::Runtime;
 use crate::actor::cell::ProcessCell;
-use crate::server::{CallError, ServerRef};
+use crate::server::{CallError, CodecError, ServerRef};
 
 /// A supervisor and everything below it.
 #[derive(Debug)]
@@ -120,7 +120,7 @@ fn ask<'a>(
                 }
                 Ok(children)
             }
-            Ok(_) => Err(CallError::BadReply),
+            Ok(_) => Err(CallError::BadReply(CodecError::new("it is no list of children"))),
             Err(error) => Err(error),
         };
         SupervisorTree { pid, label, children }

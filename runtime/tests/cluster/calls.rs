@@ -223,13 +223,14 @@ fn a_request_or_reply_that_cannot_be_sent_is_an_error() {
     run(async {
         let (a, b) = pair().await;
         let server = ledger(&b).await;
-        assert_eq!(a.runtime().call(&server, Ask::Unsendable).await, Err(CallError::BadReply));
+        let answer = a.runtime().call(&server, Ask::Unsendable).await;
+        assert!(matches!(answer, Err(CallError::BadReply(_))), "{answer:?}");
         assert!(b.runtime().call(&server, Ask::Unsendable).await.is_ok(), "it need not travel");
         let huge = Ask::Write("x".repeat(2 << 20));
         let refused = a.runtime().call(&server, huge).await;
         assert!(matches!(refused, Err(CallError::NotDelivered(SendError::TooLarge { .. }))), "{refused:?}");
         let answer = a.runtime().call(&server, Ask::Large(2 << 20)).await;
-        assert_eq!(answer, Err(CallError::BadReply), "an answer above the bound");
+        assert!(matches!(answer, Err(CallError::BadReply(_))), "an answer above the bound: {answer:?}");
         let plain = b.runtime().spawn(|_| std::future::pending::<()>());
         let plain = ServerRef::<Ledger>::from_pid(plain.pid());
         assert_eq!(a.runtime().call(&plain, Ask::Lines).await, Err(CallError::NoServer));
@@ -275,7 +276,8 @@ fn a_server_can_have_its_own_codec_and_survives_invalid_bytes() {
         assert_eq!(a.runtime().call(&json, text("loud")).await, Ok(text("LOUD")));
         // A request in another codec is refused.
         let mistaken = ServerRef::<Ledger>::from_pid(json.pid().expect("by pid"));
-        assert_eq!(a.runtime().call(&mistaken, Ask::Lines).await, Err(CallError::BadRequest));
+        let answer = a.runtime().call(&mistaken, Ask::Lines).await;
+        assert!(matches!(answer, Err(CallError::BadRequest(_))), "{answer:?}");
         a.runtime().cast(&mistaken, "nobody reads this".into()).await.expect("it is connected");
         assert_eq!(a.runtime().call(&json, text("still")).await, Ok(text("STILL")));
     });

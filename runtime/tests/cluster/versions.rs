@@ -50,8 +50,7 @@ macro_rules! echo {
     };
 }
 
-echo!(Echo const DETAILED_ERRORS: bool = true;);
-echo!(Plain);
+echo!(Echo);
 echo!(Compact const CODEC: Codec = Codec::Postcard;);
 echo!(Refusing
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
@@ -64,8 +63,6 @@ echo!(Rounding
     }
 );
 echo!(Inverting
-    const DETAILED_ERRORS: bool = true;
-
     fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, CodecError> {
         Ok(Echo::<M, R>::encode(message)?.iter().map(|byte| !byte).collect())
     }
@@ -101,7 +98,7 @@ fn builds_with_different_types_call_each_other_or_learn_why_not() {
         let error =
             new.runtime().call(&on_old, New::Reserve(5)).await.expect_err("the old build has no such call");
         let cause = "unknown variant `Reserve`, expected one of `Get`, `Clear`, `Store`";
-        assert_eq!(error, CallError::UnreadableRequest(CodecError::new(cause)));
+        assert_eq!(error, CallError::BadRequest(CodecError::new(cause)));
         assert!(!error.may_have_happened());
 
         let stats = [&new, &old].map(|node| node.runtime().stats());
@@ -120,7 +117,7 @@ fn a_request_with_an_unknown_field_is_refused_and_a_reply_with_one_is_read() {
 
         let cause = "in `Store`: unknown field `note`, whose value would be lost";
         let error = new.runtime().call(&on_old, noted()).await.expect_err("the note would be ignored");
-        assert_eq!(error, CallError::UnreadableRequest(CodecError::new(cause)));
+        assert_eq!(error, CallError::BadRequest(CodecError::new(cause)));
         assert!(!error.may_have_happened());
         new.runtime().cast(&on_old, noted()).await.expect("it is sent");
         // A call from the same sender arrives after the cast.
@@ -141,30 +138,13 @@ impl From<New> for Old {
 }
 
 #[test]
-fn without_detailed_errors_a_refusal_is_the_error_of_earlier_releases_and_the_log_has_its_cause() {
-    logged(|log| async move {
-        let (new, old) = pair().await;
-        let other_request = start::<Plain<Old>, Plain<New>>(old.runtime()).await;
-        let other_reply = start::<Plain<u8, f32>, Plain<u8, u64>>(old.runtime()).await;
-
-        assert_eq!(new.runtime().call(&other_request, New::Reserve(5)).await, Err(CallError::BadRequest));
-        assert_eq!(new.runtime().call(&other_reply, 1).await, Err(CallError::BadReply));
-        log.has(&["refused a call: unknown variant `Reserve`"]).await;
-        log.has(&["refused a reply: found floating point"]).await;
-    });
-}
-
-#[test]
 fn a_reply_that_the_caller_cannot_read_is_refused_with_its_cause() {
     logged(|log| async move {
         let (a, b) = pair().await;
         let server = start::<Echo<u8, f32>, Echo<u8, u64>>(b.runtime()).await;
 
         let error = a.runtime().call(&server, 1).await.expect_err("the reply has another type");
-        assert_eq!(
-            error,
-            CallError::UnreadableReply(CodecError::new("found floating point `1.0`, expected u64"))
-        );
+        assert_eq!(error, CallError::BadReply(CodecError::new("found floating point `1.0`, expected u64")));
         assert!(error.may_have_happened());
         assert_eq!(a.runtime().stats().refused_typed, 1);
         log.has(&["WARN", "refused a reply: found floating point", "Echo<u8, u64>", "on b", "on a"]).await;
@@ -211,7 +191,7 @@ fn a_cause_that_quotes_the_sender_is_one_short_line() {
         let (a, b) = pair().await;
         let server = start::<Echo<Old>, Echo<String>>(b.runtime()).await;
         let refused = a.runtime().call(&server, "\u{1b}[2J\n".repeat(10_000)).await;
-        let Err(CallError::UnreadableRequest(cause)) = refused else { panic!("{refused:?}") };
+        let Err(CallError::BadRequest(cause)) = refused else { panic!("{refused:?}") };
         let cause = cause.to_string();
         assert!(cause.starts_with("unknown variant") && cause.len() <= 256, "{cause}");
         assert!(!cause.contains(char::is_control), "{cause:?}");
@@ -225,7 +205,7 @@ fn an_override_of_either_method_is_always_used() {
         let rt = a.runtime();
         let refusing = start::<Refusing<u8>, Refusing<u8>>(b.runtime()).await;
         assert_eq!(rt.call(&refusing, 100).await, Ok(100));
-        assert_eq!(rt.call(&refusing, 13).await, Err(CallError::BadRequest));
+        assert_eq!(rt.call(&refusing, 13).await, Err(CallError::BadRequest(CodecError::new("unlucky"))));
         let rounding = start::<Rounding<u8>, Rounding<u8>>(b.runtime()).await;
         assert_eq!(rt.call(&rounding, 47).await, Ok(40));
         let inverting = start::<Inverting<u8>, Inverting<u8>>(b.runtime()).await;
@@ -240,7 +220,8 @@ fn an_override_on_one_side_only_is_refused() {
     run(async {
         let (a, b) = pair().await;
         let only_there = start::<Inverting<u8>, Echo<u8>>(b.runtime()).await;
-        assert_eq!(a.runtime().call(&only_there, 1).await, Err(CallError::BadRequest));
+        let cause = CodecError::new("the receiver has its own `encode` or `decode`, and the sender has not");
+        assert_eq!(a.runtime().call(&only_there, 1).await, Err(CallError::BadRequest(cause)));
 
         let only_here = start::<Echo<u8>, Inverting<u8>>(b.runtime()).await;
         let error = a.runtime().call(&only_here, 1).await.expect_err("the server cannot read it");

@@ -156,9 +156,9 @@ async fn a_waiting_request_is_shown_as_json_and_check_reports_refused_ones() {
     while !world.run("mailbox echo --payloads").await.to_string().contains(r#"{"Move":[-1,0.5]}"#) {}
     b.kill(waiting.pid());
 
-    b.spawn(
-        |ctx| async move { while let Err(CallError::BadRequest) = ctx.call(&relay, Order::Cancel).await {} },
-    );
+    b.spawn(|ctx| async move {
+        while let Err(CallError::BadRequest(_)) = ctx.call(&relay, Order::Cancel).await {}
+    });
     while !world
         .run("check --window 100ms")
         .await

@@ -33,6 +33,9 @@ fn a_call_is_answered_forwarded_or_refused_and_is_counted() {
             here.start(Log::default()).await.expect("it starts"),
             there.start(Log::default()).await.expect("it starts"),
         ];
+        let too_large = CallError::BadReply(CodecError::new(
+            "it could not be encoded, or was too large; the log of the server's node has the cause",
+        ));
         let mut errors = BTreeMap::new();
         let mut latencies = Vec::new();
 
@@ -45,7 +48,7 @@ fn a_call_is_answered_forwarded_or_refused_and_is_counted() {
                     Ask::Forward(ServerRef::named("nobody").expect("a name"), 1),
                     Err((CallError::NoReply, "no_reply")),
                 ),
-                2 => (Ask::Letters(MESSAGE_BYTES_MAX), Err((CallError::BadReply, "bad_reply"))),
+                2 => (Ask::Letters(MESSAGE_BYTES_MAX), Err((too_large.clone(), "bad_reply"))),
                 3 => {
                     server = ServerRef::from_pid(Recorder::start(there).pid);
                     (Ask::Forget, Err((CallError::NoServer, "no_server")))
@@ -99,32 +102,19 @@ fn builds_with_other_types_and_codecs_are_understood_or_refused_and_counted() {
         let before = there.stats().refused_typed;
 
         assert_eq!(ask::<Echo<u32, u32, PLAIN>>(here, "plain", number).await, Ok(number), "a wider type");
-        assert_eq!(
-            ask::<Echo<u32, u32, PLAIN>>(here, "plain", 256).await,
-            Err(CallError::BadRequest),
-            "a request that does not fit"
-        );
-        assert_eq!(
-            ask::<Echo<u32, Text, PLAIN>>(here, "plain", number).await,
-            Err(CallError::BadReply),
-            "a reply of another type"
-        );
-        let refused = ask::<Echo<u32, u32, DETAILED>>(here, "plain", 256).await;
+        let refused = ask::<Echo<u32, u32, PLAIN>>(here, "plain", 256).await;
         assert!(
-            matches!(&refused, Err(CallError::UnreadableRequest(cause)) if cause.to_string().contains("256")),
+            matches!(&refused, Err(CallError::BadRequest(cause)) if cause.to_string().contains("256")),
             "the cause for a request: {refused:?}"
         );
-        let refused = ask::<Echo<u32, Text, DETAILED>>(here, "plain", number).await;
-        assert!(matches!(refused, Err(CallError::UnreadableReply(_))), "the cause for a reply: {refused:?}");
+        let refused = ask::<Echo<u32, Text, PLAIN>>(here, "plain", number).await;
+        assert!(matches!(refused, Err(CallError::BadReply(_))), "the cause for a reply: {refused:?}");
 
         assert_eq!(ask::<Json>(here, "json", number).await, Ok(number), "a format of its own");
         let found = ask::<Json>(here, "plain", number).await;
         assert!(matches!(&found, Err(error) if !error.may_have_happened()), "one of the caller: {found:?}");
-        assert_eq!(
-            ask::<Echo<u32, u32, DETAILED>>(here, "json", number).await,
-            Err(CallError::BadRequest),
-            "one of the server"
-        );
+        let refused = ask::<Echo<u32, u32, PLAIN>>(here, "json", number).await;
+        assert!(matches!(refused, Err(CallError::BadRequest(_))), "one of the server: {refused:?}");
         here.cast(&ServerRef::<Json>::on("there", "plain").expect("a name"), number)
             .await
             .expect("it is sent");
@@ -134,7 +124,7 @@ fn builds_with_other_types_and_codecs_are_understood_or_refused_and_counted() {
             "postcard"
         );
 
-        assert_eq!((here.stats().refused_typed, there.stats().refused_typed - before), (2, 5));
+        assert_eq!((here.stats().refused_typed, there.stats().refused_typed - before), (1, 4));
         assert_eq!([here, there].map(|it| it.stats().postcard_fallbacks), [0, 1]);
         assert_eq!(
             ask::<Json>(there, "plain", number).await,
@@ -228,8 +218,7 @@ async fn ask<S: Server>(from: &Runtime, name: &str, request: S::Call) -> Result<
 }
 
 const PLAIN: u8 = 0;
-const DETAILED: u8 = 1;
-const POSTCARD: u8 = 2;
+const POSTCARD: u8 = 1;
 
 /// The builds of one server.
 struct Echo<C, R, const BUILD: u8>(PhantomData<(C, R)>);
@@ -244,7 +233,6 @@ impl<C: Message, R: Message + From<C>, const BUILD: u8> Server for Echo<C, R, BU
     type Cast = C;
 
     const CODEC: Codec = if BUILD == POSTCARD { Codec::Postcard } else { Codec::Cbor };
-    const DETAILED_ERRORS: bool = BUILD == DETAILED;
 
     async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
         Ok(Self(PhantomData))

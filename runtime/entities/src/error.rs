@@ -90,7 +90,7 @@ pub enum Cause {
     /// The call was made by a handler, and would have waited for that handler. The text names the entities in between.
     ///
     /// A cycle is usually detected after 20 ms. It is not detected if it passes through a `Server` process, a spawned
-    /// task, a `call_once` or a node of release 0.1.2. A cycle of three or more entities can also be missed while many
+    /// task or a `call_once`. A cycle of three or more entities can also be missed while many
     /// other entities wait for them, because the search visits at most 64 entities.
     #[error("the calls form a cycle: {0}")]
     Cycle(String),
@@ -249,17 +249,6 @@ pub enum HostError {
     /// The node began to leave before it was ready.
     #[error("the node leaves the cluster")]
     Leaving,
-    /// A node uses the store with a release that cannot read the tables of an outbox. The store was not changed.
-    #[error(
-        "node `{node}` hosts `{kind}` on this store with a release of Regatta that has no outbox; \
-         first deploy this release to all nodes without `outbox`, `effect` and `projection`, and then with them"
-    )]
-    OlderHost {
-        /// The name of that node.
-        node: String,
-        /// A kind that it hosts.
-        kind: String,
-    },
     /// A projection with [`TABLES`](crate::Projection::TABLES) has stood still for the [`start_timeout`](crate::EntitiesBuilder::start_timeout),
     /// and its tables are not up to date. Or the store has one of its tables for another projection. The text names it, and the cause.
     #[error("{0}")]

@@ -125,7 +125,6 @@ pub(crate) enum Query {
         cursor: Cursor,
         waits: bool,
     },
-    /// A host of release 0.1.3 refuses this, and the next one is asked.
     Snapshot {
         key: String,
     },

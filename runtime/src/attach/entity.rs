@@ -1,6 +1,6 @@
 //! Requests about entities by key. The node checks the right and writes the audit log; an [`EntityDesk`] answers.
 //!
-//! They have the kinds of requests about processes, with other tags. A node of an earlier release refuses them.
+//! They have the kinds of requests about processes, with other tags.
 
 use std::pin::Pin;
 use std::sync::Arc;

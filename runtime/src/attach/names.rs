@@ -3,8 +3,7 @@
 //! A node sorts its names into [`NAME_BUCKETS`] buckets by a hash of the name. Only buckets whose digests differ between
 //! nodes have to be listed.
 //!
-//! Both requests are a [`ListEntries`](super::ListEntries) with one more field. A node of an earlier release ignores
-//! that field: it sends no digests, and lists all names.
+//! Both requests are a [`ListEntries`](super::ListEntries) with one more field.
 
 use super::node::EntryPage;
 use super::request::messages;

@@ -42,7 +42,7 @@ messages! {
         14 draining: bool = (bool),
     }
 
-    /// Asks what a node says of itself besides its [`Status`]. A node of an earlier release replies with defaults.
+    /// Asks what a node says of itself besides its [`Status`].
     GetHealth: Status -> Health {}
 
     /// What a node says of itself besides its [`Status`]. Both are read from one reply, so their tags differ.

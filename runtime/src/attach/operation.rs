@@ -24,7 +24,7 @@ messages! {
 
     /// Calls a server with a request that was written as JSON. The [reply](Operated::reply) is CBOR.
     ///
-    /// It has the tags of an [`Operate`] without an action, which a node of an earlier release refuses.
+    /// It has the tags of an [`Operate`] without an action.
     #[non_exhaustive]
     JsonCall: Operate -> Operated {
         /// The server.
@@ -39,7 +39,7 @@ messages! {
 
     /// Makes a node [forget](crate::ClusterNode::forget) a lost one, and tell its peers. It also needs `attach:forget`.
     ///
-    /// A node of an earlier release takes it for an [`Operate`] without an action, and refuses it.
+    /// It has the tags of an [`Operate`] without an action.
     #[non_exhaustive]
     Forget: Operate -> Operated {
         /// Only checks the rights.

@@ -5,9 +5,7 @@ use std::future::pending;
 use std::time::{Duration, SystemTime};
 
 use regatta::actor::{MailboxLimits, SpawnOptions};
-use regatta::attach::{
-    Action, Attach, AttachError, Exchange, JsonCall, Operate, Query, QueryKind, Request, Transport,
-};
+use regatta::attach::{Attach, AttachError, Exchange, Query, QueryKind, Transport};
 use regatta::cluster::{IssueOptions, Role};
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
@@ -165,17 +163,6 @@ async fn a_waiting_request_is_shown_as_json_and_check_reports_refused_ones() {
         .to_string()
         .contains("a dropped requests and replies of servers")
     {}
-}
-
-/// Such a node decodes every operation as an `Operate`.
-#[test]
-fn a_node_of_an_earlier_release_finds_no_action_in_a_call_with_json() {
-    fn decode_as<T: Request + Default>(request: &impl Request) -> T {
-        T::decode(&request.encode_to_vec()[..]).expect("the tags agree")
-    }
-    let mut call = JsonCall::default();
-    call.cbor = Some(vec![1]);
-    assert_eq!(decode_as::<Operate>(&call).action(), Action::Unknown);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use regatta::attach::{Attach, AttachError, Exchange, Operate, Query, QueryKind, Transport};
+use regatta::attach::{Attach, AttachError, Exchange, Query, QueryKind, Transport};
 use regatta::cluster::{AuditLog, IssueOptions, MemberStatus, Role};
 use regatta::{ClusterCa, ClusterClient, ClusterNode, NodeId, Runtime};
 use regatta_console::{Command, Console, Response};
@@ -112,12 +112,12 @@ async fn forget_needs_its_own_right_and_is_audited() {
     );
 }
 
-/// The way to a cluster in which these nodes are of a release without `forget`.
+/// The way to a cluster in which some nodes refuse every operation.
 #[derive(Debug)]
 struct Mixed {
     attach: Attach,
     nodes: [ClusterNode; 2],
-    earlier: &'static [&'static str],
+    refusing: &'static [&'static str],
 }
 
 impl Transport for Mixed {
@@ -125,14 +125,9 @@ impl Transport for Mixed {
         self.attach.nodes()
     }
 
-    fn exchange<'a>(&'a self, node: &'a str, mut query: Query) -> Exchange<'a> {
-        fn as_known_to<R: regatta::attach::Request + Default>(body: &[u8]) -> Vec<u8> {
-            R::decode(body).expect("the tags agree").encode_to_vec()
-        }
-
-        // Such a node reads only the fields of an `Operate`.
-        if self.earlier.contains(&node) && query.kind() == QueryKind::Operate {
-            query.body = as_known_to::<Operate>(&query.body);
+    fn exchange<'a>(&'a self, node: &'a str, query: Query) -> Exchange<'a> {
+        if self.refusing.contains(&node) && query.kind() == QueryKind::Operate {
+            return Box::pin(async { Err(AttachError::Refused("its audit log is full".to_owned())) });
         }
         match self.nodes.iter().find(|it| it.name() == node) {
             Some(it) => it.exchange(node, query),
@@ -142,14 +137,16 @@ impl Transport for Mixed {
 }
 
 #[tokio::test]
-async fn a_node_of_an_earlier_release_hears_of_it_from_the_others() {
+async fn a_node_that_refuses_hears_of_it_from_the_others() {
     let world = World::new().await;
-    let mixed =
-        |earlier| Attach::new(Mixed { attach: world.nodes[0].attach(), nodes: world.nodes.clone(), earlier });
+    let mixed = |refusing| {
+        Attach::new(Mixed { attach: world.nodes[0].attach(), nodes: world.nodes.clone(), refusing })
+    };
 
     let refused = run(mixed(&["a", "b"]), "forget c").await;
     assert_eq!((refused.exit_code(), world.statuses()), (2, [Some(MemberStatus::Down); 2]));
-    assert!(refused.errors()[0].starts_with("error: a, b: its release has no `forget`"), "{refused}");
+    let error = &refused.errors()[0];
+    assert!(error.starts_with("error: a, b: ") && error.contains("its audit log is full"), "{refused}");
 
     let done = run(mixed(&["b"]), "forget c").await;
     assert_eq!((done.exit_code(), world.statuses()), (0, [Some(MemberStatus::Left); 2]), "{done}");

@@ -132,7 +132,7 @@ async fn buckets_that_differ(inquiry: &Inquiry, statuses: &ByNode<Status>) -> Op
     }
 
     let replies = inquiry.ask_all(&DigestNames { digests: true }).await;
-    // A node of an earlier release has no buckets.
+    // The replies come from other nodes, and are indexed below.
     if replies.values().any(|reply| reply.digests.len() != NAME_BUCKETS as usize) {
         return Some(Vec::new());
     }

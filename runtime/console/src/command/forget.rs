@@ -2,7 +2,7 @@
 //!
 //! Nothing is changed until no node sees a sign of life of any of them. Then each node that knows one is asked, so that
 //! each checks the right and writes its own audit line. Nodes also tell each other, which reaches those that refuse the
-//! request, such as nodes of an earlier release.
+//! request.
 //!
 //! The result has a row for each lost node, with the keys `node`, `forgotten_on` and `remembered_on`. The exit code is
 //! 2 if a node did not answer, or still remembers a lost node.
@@ -254,24 +254,15 @@ fn has_left(peer: &Peer) -> bool {
 /// Why a node has not carried out a request, with the remedy.
 fn explain(node: &str, error: &AttachError) -> Failure {
     let mut failure = failure(node, error, Forget::KIND, false);
-    match error {
-        AttachError::Denied => {
-            failure.error = format!(
-                "{error}; this needs the rights `attach:operate` and `{}`, which a grant must name in full",
-                Right::Forget
-            );
-        }
-        AttachError::Refused(reason) if reason == UNKNOWN_ACTION => {
-            "its release has no `forget`; upgrade one node that knows the lost one, which then tells the others"
-                .clone_into(&mut failure.error);
-        }
-        _ => {}
+    if matches!(error, AttachError::Denied) {
+        failure.error = format!(
+            "{error}; this needs the rights `attach:operate` and `{}`, which a grant must name in full",
+            Right::Forget
+        );
     }
     failure
 }
 
-/// What a node of an earlier release answers.
-const UNKNOWN_ACTION: &str = "this node does not know the action";
 /// Gossip takes one trip between two nodes. A second of looks covers a long path and a lost packet.
 const GOSSIP_LOOKS: u32 = 10;
 const GOSSIP_PAUSE: Duration = Duration::from_millis(100);

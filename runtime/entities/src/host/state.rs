@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use regatta::instrument::entities::has_shortcuts;
-use regatta::{ClusterNode, NodeName, Pid, Runtime};
+use regatta::{ClusterNode, Pid, Runtime};
 use regatta_text::name_text;
 
 use super::health::Health;
@@ -14,7 +14,7 @@ use super::settings::Settings;
 use super::siblings::{CommitStatus, Siblings};
 use super::terms::Terms;
 use super::terms::goodbyes::Goodbyes;
-use crate::placement::{Layout, mix, operation_servers_group};
+use crate::placement::{Layout, mix};
 use crate::record::WorkId;
 use crate::store::erased::AnyStore;
 use crate::store::{JointStore, StoreError};
@@ -141,14 +141,5 @@ impl Host {
     pub(crate) fn has_other_hosts(&self) -> bool {
         let balancers = self.runtime.group_members(self.layout.group(self.kind));
         balancers.iter().any(|balancer| balancer.incarnation() != self.runtime.incarnation())
-    }
-
-    /// A host of the kind with release 0.1.3 or an earlier one, which has no operation server.
-    pub(crate) fn older_host(&self) -> Option<NodeName> {
-        let servers = self.runtime.group_members(operation_servers_group(self.kind));
-        let mut balancers = self.runtime.group_members(self.layout.group(self.kind)).into_iter();
-        let older = balancers
-            .find(|balancer| servers.iter().all(|server| server.incarnation() != balancer.incarnation()))?;
-        self.runtime.node_of(older)
     }
 }

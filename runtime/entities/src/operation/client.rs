@@ -46,7 +46,7 @@ impl<E: Entity> Entities<E> {
     /// ```
     ///
     /// # Errors
-    /// [`QueryError`]: the key is not valid, a host has release 0.1.3, or the erasure was interrupted. A part may be erased; call it again.
+    /// [`QueryError`]: the key is not valid, or the erasure was interrupted. A part may be erased; call it again.
     pub async fn erase(&self, key: &str) -> Result<Erased, QueryError> {
         if !is_key(key) {
             return Err(QueryError::BadKey(key.len()));

@@ -20,6 +20,7 @@
 //! | `entity-store/cart` | the local name of a node's query server |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
+//! A host must join `all`, `clerks` and `operations`: release 0.1.6 takes a host that is missing there for an older one.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -61,9 +62,9 @@ impl Layout {
         groups.iter().filter_map(|group| Self::parse(&group.as_str()[prefix.len()..])).collect()
     }
 
-    /// Whether a node hosts the kind with this layout. One of release 0.1.4 or an earlier one tells that only while it is ready.
+    /// Whether a node hosts the kind with this layout.
     pub(crate) fn is_that_of(self, runtime: &Runtime, kind: &str, node: Incarnation) -> bool {
-        has_member_on(runtime, self.all_group(kind), node) || has_member_on(runtime, self.group(kind), node)
+        has_member_on(runtime, self.all_group(kind), node)
     }
 
     /// Why a node with this layout must not host, if it must not.
@@ -79,12 +80,6 @@ impl Layout {
             "give all nodes the same"
         };
         Some(format!("{host} hosts `{kind}` with {other}, and this node with {self}; {remedy}"))
-    }
-
-    /// The kind and the layout of a group of balancers.
-    pub(crate) fn of_group(group: &str) -> Option<(&str, Self)> {
-        let (kind, layout) = group.strip_prefix("entities/")?.split_once("/hosts/")?;
-        Some((kind, Self::parse(layout)?))
     }
 
     pub(crate) fn group(self, kind: &str) -> String {

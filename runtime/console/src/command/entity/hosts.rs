@@ -77,7 +77,7 @@ impl Hosts {
         self.routes.insert(0, Route { node, through: String::new() });
     }
 
-    /// Asks the first node that knows the request and has the kind in its store.
+    /// Asks the first node that has the kind in its store.
     pub(super) async fn ask<R: Routed>(
         &mut self,
         inquiry: &Inquiry,
@@ -95,7 +95,7 @@ impl Hosts {
         payloads: bool,
         tries_next: fn(&str) -> bool,
     ) -> Result<EntityReport> {
-        // The most telling refusal so far. A store that lacks the kind says the least.
+        // The last refusal that says more than that a store lacks the kind.
         let mut refusal = None;
         loop {
             let Route { node, through } = &self.routes[0];
@@ -108,11 +108,7 @@ impl Hosts {
 
             let refused = |error| Failure { node: Some(node.clone()), error };
             let lacks_kind = !self.is_hosted() && reason.contains(NO_OUTBOX);
-            // An earlier release ignores `through`, and so looks for the kind among its own.
-            let ignores_through = !self.is_hosted() && reason.contains(NO_DESK);
-            if reason.contains(UNKNOWN_REQUEST) || ignores_through {
-                refusal.get_or_insert_with(|| refused(format!("{reason}; upgrade the node to this release")));
-            } else if tries_next(&reason) {
+            if tries_next(&reason) {
                 refusal = Some(refused(reason));
             } else if !lacks_kind {
                 return Err(refused(reason));
@@ -146,9 +142,9 @@ impl Routed for OperateEntity {
     }
 }
 
-/// Whether a host has refused to list waiting work because of its release, or because the kind has no outbox.
+/// Whether a host has refused to list waiting work because the kind has no outbox.
 pub(super) fn cannot_list_work(failure: &Failure) -> bool {
-    failure.error.contains(UNKNOWN_REQUEST) || failure.error.contains(NO_OUTBOX)
+    failure.error.contains(NO_OUTBOX)
 }
 
 async fn own_routes(inquiry: &Inquiry, kind: &str) -> Result<Vec<Route>> {
@@ -171,7 +167,7 @@ fn routes_to(inquiry: &Inquiry, group: &Entry, through: &str) -> Vec<Route> {
 }
 
 fn not_hosted(kind: &str) -> String {
-    format!("no node of this release or a later one hosts the entities `{kind}`")
+    format!("no node hosts the entities `{kind}`")
 }
 
 /// Each host of a kind is in the group `entities/KIND/stewards`. Released nodes use that name.
@@ -182,7 +178,3 @@ const GROUP_END: &str = "/stewards";
 const GROUPS_MAX: u32 = 10_000;
 /// Refusals are texts. This is in that of a host whose store lacks the kind.
 const NO_OUTBOX: &str = "has no outbox in the store";
-/// This is in the refusal of a node that does not host the kind.
-const NO_DESK: &str = "this node hosts no entities";
-/// This is in the refusal of a view or an action that is newer than the node.
-const UNKNOWN_REQUEST: &str = "this node does not know the";

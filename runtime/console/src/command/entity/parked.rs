@@ -63,10 +63,6 @@ impl Unpark {
         receiver: &Key,
         sender: &str,
     ) -> Result<String> {
-        if hosts.is_hosted() {
-            // A host of an earlier release does not pass the action on to the owner.
-            hosts.prefer(receiver.locate(inquiry).await?.0);
-        }
         let mut request = action::request(action, receiver, self.dry_run);
         request.sender = sender.to_owned();
         action::perform(inquiry, hosts, request).await?;

@@ -201,13 +201,13 @@ async fn show_reads_three_pages_at_most() {
 }
 
 #[tokio::test]
-async fn show_and_delete_work_with_a_host_of_an_earlier_release() {
+async fn show_and_delete_work_for_a_kind_without_an_outbox() {
     let cluster = Cluster::default();
-    let unknown = || refused("this node does not know the view");
+    let no_outbox = || refused("`cart` has no outbox in the store");
 
-    let shown = cluster.run("entity show cart/ann", [empty(), unknown()]).await;
+    let shown = cluster.run("entity show cart/ann", [empty(), no_outbox()]).await;
     assert!(shown.exit_code() == 0 && shown.summary.is_empty(), "{shown}");
-    let deleted = cluster.run("entity delete cart/ann", [empty(), empty(), unknown()]).await;
+    let deleted = cluster.run("entity delete cart/ann", [empty(), empty(), no_outbox()]).await;
     assert!(deleted.exit_code() == 0 && deleted.lines == ["deleted cart/ann"], "{deleted}");
 }
 

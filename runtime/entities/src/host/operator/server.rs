@@ -147,16 +147,6 @@ async fn run(host: &Host, request: &Request) -> Edited<Done> {
         return Err(OperationError::Refused(Cause::BadKey(key.len()).to_string()));
     }
 
-    // Such a host would not see a pause, and would bring back what an erasure has taken.
-    if matches!(operation, Operation::Erase | Operation::SetPaused { is_paused: true, .. })
-        && let Some(node) = host.older_host()
-    {
-        return Err(OperationError::Refused(format!(
-            "node `{node}` hosts `{}` with release 0.1.3 or an earlier one; upgrade it",
-            host.kind
-        )));
-    }
-
     let editor = editor_for(host, request).await?;
     let changed = match operation {
         Operation::Erase => return erase(&editor, key).await,

@@ -64,7 +64,7 @@ impl Balancer {
         host.node.add_entity_desk(&host);
         let mut balancer = Self::new(ctx, host, activate);
         balancer.ctx.monitor_group(&balancer.group);
-        // Without it, callers use this host only while it is ready.
+        // Without it, other nodes send this host no new operations.
         let _refused = balancer.ctx.join_group(balancer.host.layout.all_group(balancer.host.kind));
 
         let mut changes = balancer.host.node.changes();

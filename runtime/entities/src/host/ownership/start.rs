@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use regatta::actor::SpawnOptions;
-use regatta::{ClusterNode, Context, ExitReason, Runtime};
+use regatta::{ClusterNode, Context, ExitReason};
 use tokio::sync::mpsc;
 
 use super::balancer::Balancer;
@@ -15,7 +15,6 @@ use crate::host::handlers::activation::Activate;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
 use crate::host::outbox::id_reads;
-use crate::host::outbox::state::POLL_EVERY;
 use crate::host::peers::reach::probe_all;
 use crate::host::projections::first_build::bring_up_to_date;
 use crate::host::projections::projector;
@@ -23,8 +22,7 @@ use crate::host::settings::Settings;
 use crate::host::store_wait::wait_for_store;
 use crate::host::terms::goodbyes::Goodbyes;
 use crate::host::upkeep::keep_up;
-use crate::placement::{Layout, balancer_name, projection_group, query_servers_group};
-use crate::time::sleep;
+use crate::placement::{Layout, balancer_name, projection_group};
 
 /// A host whose tables are there, and that has no process yet.
 pub(crate) struct Prepared {
@@ -42,7 +40,7 @@ impl Prepared {
         activate: Activate,
         goodbyes: Goodbyes,
     ) -> Result<Self, HostError> {
-        let has_tables = prepare_tables(node, kind, layout, &settings).await?;
+        let has_tables = prepare_tables(node, kind, &settings).await?;
         let host = Arc::new(Host::new(kind, layout, settings, node, has_tables, goodbyes));
 
         // A node that cannot commit would take shards from hosts that can.
@@ -80,7 +78,6 @@ impl Prepared {
 async fn prepare_tables(
     node: &ClusterNode,
     kind: &'static str,
-    layout: Layout,
     settings: &Settings,
 ) -> Result<bool, HostError> {
     let Some(store) = settings.store.as_deref().and_then(|store| store.outbox()) else { return Ok(false) };
@@ -89,29 +86,7 @@ async fn prepare_tables(
         return Ok(enabled.iter().any(|(other, _)| other == kind));
     }
 
-    // The groups of a host that starts or ends right now may be known only in part.
-    if refuse_older_hosts(node.runtime(), layout).is_err() {
-        sleep(node.runtime(), POLL_EVERY).await;
-        refuse_older_hosts(node.runtime(), layout)?;
-    }
     wait_for_store(node, kind, settings, || store.enable(kind)).await.map(|()| true)
-}
-
-fn refuse_older_hosts(runtime: &Runtime, own: Layout) -> Result<(), HostError> {
-    for group in runtime.groups_starting_with("entities/") {
-        let found = Layout::of_group(group.as_str()).filter(|(_, layout)| layout.store == own.store);
-        let Some((kind, _)) = found else { continue };
-
-        let mut balancers = runtime.group_members(&group);
-        let query_servers = runtime.group_members(query_servers_group(kind));
-        balancers.retain(|balancer| {
-            query_servers.iter().all(|query_server| query_server.incarnation() != balancer.incarnation())
-        });
-        if let Some(node) = balancers.into_iter().find_map(|balancer| runtime.node_of(balancer)) {
-            return Err(HostError::OlderHost { node: node.to_string(), kind: kind.to_owned() });
-        }
-    }
-    Ok(())
 }
 
 /// Spawns the processes of the outbox, linked to the balancer.

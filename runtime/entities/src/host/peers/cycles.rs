@@ -30,7 +30,7 @@ pub(crate) struct Nesting {
 }
 
 impl Nesting {
-    /// `None` outside of a handler, and if the owner of the shard is of a release without peer servers.
+    /// `None` outside of a handler, and if the owner of the shard has no known peer server.
     pub(crate) fn current(runtime: &Runtime, kind: &'static str, shard: Pid) -> Option<Self> {
         let caller = HANDLING.try_with(Arc::clone).ok()?;
         if caller.term.host.runtime.incarnation() != runtime.incarnation() {

@@ -1,4 +1,4 @@
-//! The server that answers other hosts. That a node has one also tells that it knows nested calls.
+//! The server that answers other hosts.
 
 use std::sync::Arc;
 use std::time::Duration;

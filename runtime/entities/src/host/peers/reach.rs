@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use regatta::Pid;
 
 use super::peer_server::{self, Question, Reply};
 use crate::host::Host;
@@ -131,12 +130,7 @@ pub(crate) async fn opens(host: &Host) -> bool {
 /// Whether another host answers this question with yes.
 async fn has_witness(host: &Host, question: Question) -> bool {
     let others = peer_server::of_other_hosts(host).into_iter().take(WITNESSES_MAX);
-    let newer = host.runtime.group_members(host.layout.all_group(host.kind));
-    let ask = |peer_server: Pid| {
-        // A host of an earlier release is not in that group, and knows only the probe.
-        let is_newer = newer.iter().any(|balancer| balancer.incarnation() == peer_server.incarnation());
-        peer_server::ask(host, peer_server, if is_newer { question.clone() } else { Question::Probe })
-    };
+    let ask = |peer_server| peer_server::ask(host, peer_server, question.clone());
     let replies = join_all(others.map(ask)).await;
     replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true))))
 }

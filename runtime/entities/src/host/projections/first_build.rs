@@ -170,7 +170,6 @@ async fn may_lack_changes(
 ) -> Result<bool, StoreError> {
     let lacks_it = |owner: &Owner| owner.projections.get(projection.name) < Some(&projection.version);
     Ok(checkpoint.notes.defect.is_some()
-        || host.older_host().is_some()
         || host.noted_owners().await?.iter().any(lacks_it)
         || host.unknown_owners(projection).await? != checkpoint.notes.unknown_owners)
 }

@@ -6,7 +6,7 @@ use crate::entity::AnyProjection;
 use crate::host::Host;
 use crate::host::outbox::rows::RowScan;
 use crate::outbox::key_after;
-use crate::placement::{operation_servers_group, projection_group, projection_prefix, shard_name, shard_of};
+use crate::placement::{projection_group, projection_prefix, shard_name, shard_of};
 use crate::record::{Owner, ShardRecord};
 use crate::store::{StoreError, Table};
 
@@ -19,11 +19,8 @@ impl Host {
     /// Whether it is this host that runs its version of a projection. That is the owner of the shard of its name, if that has it.
     pub(crate) fn runs(&self, projection: &AnyProjection) -> bool {
         let shard = shard_of(projection.name, self.layout.shards);
-        let mut projectors =
+        let projectors =
             self.projectors(self.kind, projection.name, projection.version, projection.has_sets());
-        // A host of release 0.1.3 runs it too, but stands still at a mark.
-        let servers = self.runtime.group_members(operation_servers_group(self.kind));
-        projectors.retain(|projector| is_among(*projector, &servers));
         let owner = self.node.whereis_global_pid(&shard_name(self.kind, shard));
         if owner.is_none_or(|owner| is_among(owner, &projectors)) {
             return self.terms.of(shard).is_some();
@@ -73,11 +70,10 @@ impl Host {
 
     /// What a checkpoint keeps as its [`unknown_owners`](crate::outbox::CheckpointNotes::unknown_owners).
     ///
-    /// A host of an earlier release may have a projection that is rebuilt in place, so its claims count only when none is left.
+    /// For a projection that is rebuilt in place, it is `None` until every shard has noted an owner.
     pub(crate) async fn unknown_owners(&self, projection: &AnyProjection) -> Result<Option<u64>, StoreError> {
         let owners = self.noted_owners().await?;
-        let counts = projection.has_sets()
-            || owners.len() == self.layout.shards as usize && self.older_host().is_none();
+        let counts = projection.has_sets() || owners.len() == self.layout.shards as usize;
         Ok(counts.then(|| owners.iter().map(|owner| owner.after_unknown).sum()))
     }
 

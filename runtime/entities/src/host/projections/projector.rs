@@ -432,16 +432,13 @@ impl<'a> Projector<'a> {
             return Ok(());
         }
         self.look_for_unknown_at = self.host.now() + UNKNOWN_LOOK_EVERY;
-        let now = self.host.unknown_owners(&self.projection).await?;
-        // While shards are still being claimed, nothing is known. Beside a host of that release, nothing can be.
-        if now.is_none() && self.host.older_host().is_none() {
-            return Ok(());
-        }
+        // While shards are still being claimed, nothing is known.
+        let Some(now) = self.host.unknown_owners(&self.projection).await? else { return Ok(()) };
 
         for set in self.live_sets().await? {
             let compare = |checkpoint: &mut Checkpoint| {
-                let before = std::mem::replace(&mut checkpoint.notes.unknown_owners, now);
-                if before.zip(now).is_some_and(|(before, now)| before != now) {
+                let before = checkpoint.notes.unknown_owners.replace(now);
+                if before.is_some_and(|before| before != now) {
                     checkpoint.add_defect(Defect::Bypassed);
                 }
             };

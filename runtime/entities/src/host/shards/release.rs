@@ -149,9 +149,7 @@ async fn commit_release(term: &Arc<Term>) {
     let host = &term.host;
     let time_to_leave = host.node.time_to_leave().unwrap_or(Duration::MAX);
     let mut writes = Vec::new();
-    // An owner of release 0.1.3 takes no outcome, so it had better try again at once.
-    let can_hand_over = host.older_host().is_none();
-    for (key, attempt) in term.attempts.lock().iter_mut().filter(|_| can_hand_over) {
+    for (key, attempt) in &mut *term.attempts.lock() {
         let runs_for = attempt.ends.saturating_duration_since(host.now()).min(time_to_leave);
         let due_us = unix_us_in(&host.runtime, PUT_OFF_MAX.min(runs_for + OUTCOME_TIME));
         let moved = attempt.effect.key(attempt.name, due_us);

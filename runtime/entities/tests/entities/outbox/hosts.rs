@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::server::CodecError;
-use regatta_entities::store::{OutboxStore, Simulated, Span, Store, Table};
-use regatta_entities::{Emits, Entities, Entity, EntityContext, HostError, QueryError, Start, StoredState};
+use regatta_entities::store::{OutboxStore, Simulated, Span, Table};
+use regatta_entities::{Emits, Entities, Entity, EntityContext, QueryError, Start, StoredState};
 use serde::{Deserialize, Serialize};
 
 use crate::entities::world::{Do, LONG, Metrics, SHORT, alone, alone_with_clock, builder, host, run, until};
@@ -74,33 +74,6 @@ fn without_an_outbox_its_features_are_refused_by_name_and_all_states_can_be_migr
         let page = Entities::<Meter<3>>::new(node.runtime()).scan("", 1_000).await.expect("a page");
         assert_eq!(page.entities.iter().filter(|(_, meter)| matches!(meter, Ok(Meter(100)))).count(), 149);
         assert_eq!(store.enabled().await, Ok(Vec::new()));
-    });
-}
-
-#[test]
-fn the_store_is_not_migrated_while_a_host_of_an_older_release_uses_it() {
-    run(async {
-        let store = Arc::<Simulated>::default();
-        let node = alone();
-        let runtime = node.runtime();
-        host(Entities::<Meter<1>>::builder().shards(1).store(store.clone()), &node)
-            .await
-            .call("k", 1)
-            .await
-            .expect("a reply");
-
-        // Such a host has a keeper and no clerk. That of another store does not matter.
-        let keeper = runtime.spawn(|_| std::future::pending::<()>()).pid();
-        let group = format!("entities/cart/hosts/8/{}", store.open("cart", 8).await.expect("it opens").id);
-        runtime.join_group(&group, keeper).expect("it joins");
-        runtime.join_group("entities/room/hosts/8/0000000000000007", keeper).expect("it joins");
-
-        let error = builder(&store).outbox().host(&node).await.expect_err("it is refused");
-        assert_eq!(error, HostError::OlderHost { node: "n0".to_owned(), kind: "cart".to_owned() });
-        assert_eq!(store.enabled().await, Ok(Vec::new()));
-
-        runtime.leave_group(&group, keeper);
-        assert_eq!(host(builder(&store).outbox(), &node).await.call_once("k", "id", Do::Add).await, Ok(1));
     });
 }
 

@@ -83,7 +83,7 @@
 //! | inspect, trace and operate running nodes | [`attach`] |
 //! | follow a request through all nodes with `tracing` | [`telemetry`] |
 //! | tell the test harness what must hold, and where to inject faults | [`always!`], [`sometimes!`], [`fault_point!`] |
-//! | replace the socket or the clock | [`net`], [`clock`] |
+//! | replace the socket or the clock | [`net`], [`Clock`] |
 //!
 //! In the repository, `docs/SEMANTICS.md` states what a program may rely on. The crate `regatta-harness` tests a
 //! service under partitions and crashes.
@@ -116,7 +116,7 @@ macro_rules! planted {
 
 pub mod actor;
 pub mod attach;
-pub mod clock;
+mod clock;
 pub mod cluster;
 #[cfg(feature = "disk")]
 pub mod disk;
@@ -143,12 +143,22 @@ pub mod prelude {
     };
 }
 
-pub use actor::{Context, ProcessHandle, Received, Runtime, RuntimeBuilder, SendError};
+// Apart from the prelude, each public name has one path. The modules do not export these again.
+pub use actor::builder::RuntimeBuilder;
+pub use actor::context::Context;
+pub use actor::error::SendError;
+pub use actor::process::ProcessHandle;
+pub use actor::received::Received;
+pub use actor::runtime::Runtime;
 pub use bytes::Bytes;
 pub use clock::{Clock, SystemClock, Timer};
+pub use cluster::client::ClusterClient;
+pub use cluster::node::{ClusterNode, RemoteNode};
+pub use cluster::settings::NodeSettings;
+pub use cluster::spawn::SpawnRemote;
 #[cfg(feature = "generate")]
-pub use cluster::ClusterCa;
-pub use cluster::{ClusterClient, ClusterNode, Identity, Issuer, NodeSettings, RemoteNode, SpawnRemote};
+pub use cluster::trust::ClusterCa;
+pub use cluster::trust::{Identity, Issuer};
 #[cfg(feature = "hostile")]
 #[doc(hidden)]
 pub use regatta_proto::hostile;
@@ -158,4 +168,7 @@ pub use regatta_proto::limits::Limits;
 #[doc(hidden)]
 pub use regatta_proto::planted;
 pub use regatta_proto::reason::ExitReason;
-pub use server::{CallError, Next, ReplyTo, Server, ServerRef};
+pub use server::callbacks::{Next, Server};
+pub use server::error::CallError;
+pub use server::reference::ServerRef;
+pub use server::reply::ReplyTo;

@@ -17,7 +17,6 @@ use super::mailbox::OverflowPolicy;
 use super::process::{IntoExitReason, ProcessHandle};
 use super::receive_marker::ReceiveMarker;
 use super::received::Received;
-pub use super::receiver::RECEIVE_BUDGET;
 use super::receiver::Receiver;
 use super::runtime::Runtime;
 use super::spawn::SpawnOptions;
@@ -71,7 +70,7 @@ impl Context {
 
     /// Receives the next entry of the mailbox, in order of arrival.
     ///
-    /// The process yields after [`RECEIVE_BUDGET`] receives that did not have to wait.
+    /// The process yields after [`RECEIVE_BUDGET`](super::RECEIVE_BUDGET) receives that did not have to wait.
     ///
     /// # Cancel safety
     /// Dropping the future loses no message. This holds for all receives.

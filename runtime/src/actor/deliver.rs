@@ -21,9 +21,6 @@ use super::runtime::Runtime;
 use super::typed_message::{Encoded, PendingMessage};
 use super::{exit, links, monitors};
 
-/// # Plumbing: signals from other nodes
-///
-/// A node calls these. An application needs them only if it implements [`Remote`](super::Remote).
 impl Runtime {
     /// Delivers a signal of the remote process `from` to the local process with serial `to`.
     ///
@@ -33,7 +30,7 @@ impl Runtime {
     /// # Errors
     /// [`SendError::NoProc`], or [`SendError::MailboxFull`] for a message that the mailbox refuses.
     #[inline(always)]
-    pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
+    pub(crate) fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
             Signal::Message(payload) => self.deliver_message(&from, to, payload),
             signal => self.deliver_typed(from, TargetRef::Serial(to), signal, None),
@@ -50,7 +47,7 @@ impl Runtime {
     /// # Errors
     /// As [`Runtime::deliver`]. If the name is not registered, the sender is notified by serial 0.
     #[inline(always)]
-    pub fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
+    pub(crate) fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
         let Signal::Message(payload) = signal else {
             return self.deliver_typed(from, TargetRef::Name(to), signal, None);
         };
@@ -151,7 +148,7 @@ impl Runtime {
     }
 
     /// A remote watcher of the local process `target` is gone: removes its monitor without firing it.
-    pub fn forget_remote_watcher(&self, target: u64, watcher: Pid, reference: Reference) {
+    pub(crate) fn forget_remote_watcher(&self, target: u64, watcher: Pid, reference: Reference) {
         if let Some(cell) = self.inner.table.find(target) {
             monitors::take_demonitor(&cell, watcher, reference);
         }

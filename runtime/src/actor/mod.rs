@@ -61,7 +61,7 @@
 // - **A cell ends once**, in `exit::finish`. From then on it has no relations, and cannot get any.
 
 // The page of `Runtime` lists methods in the order of their modules: the basics first, and the plumbing after the rest.
-pub mod runtime;
+pub(crate) mod runtime;
 mod send;
 mod spawn;
 
@@ -70,25 +70,25 @@ mod abnormal_exit;
 mod alias;
 mod arrivals;
 mod blocking;
-mod builder;
+pub(crate) mod builder;
 pub(crate) mod call_stats;
 pub(crate) mod calling;
 pub(crate) mod cell;
-pub mod context;
-pub mod control;
-pub mod current;
-pub mod error;
+pub(crate) mod context;
+pub(crate) mod control;
+pub(crate) mod current;
+pub(crate) mod error;
 pub(crate) mod executor;
 pub(crate) mod exit;
 pub(crate) mod foreign;
 mod group_table;
-pub mod groups;
+pub(crate) mod groups;
 pub(crate) mod hold;
-pub mod info;
+pub(crate) mod info;
 pub(crate) mod inspect;
 mod join;
 pub(crate) mod links;
-pub mod mailbox;
+pub(crate) mod mailbox;
 pub(crate) mod message_kind;
 #[cfg(test)]
 #[cfg(feature = "model")]
@@ -96,13 +96,13 @@ mod models;
 pub(crate) mod monitors;
 pub(crate) mod pending_calls;
 pub(crate) mod poll;
-pub mod process;
+pub(crate) mod process;
 pub(crate) mod propagation;
 mod receive_marker;
-pub mod received;
+pub(crate) mod received;
 mod receiver;
 pub(crate) mod refusals;
-pub mod registry;
+pub(crate) mod registry;
 mod relations;
 pub(crate) mod remote_request;
 pub(crate) mod roots;
@@ -113,31 +113,33 @@ pub(crate) mod task_tracker;
 #[cfg(test)]
 #[cfg(not(feature = "model"))]
 pub(crate) mod tests;
-pub mod timers;
+pub(crate) mod timers;
 pub(crate) mod trace;
 pub(crate) mod typed_message;
 pub(crate) mod wind_down;
 
 mod deliver;
-pub mod remote;
+pub(crate) mod remote;
 
 pub use abnormal_exit::AbnormalExit;
 pub use blocking::{BlockingError, BlockingTask};
-pub use builder::RuntimeBuilder;
 pub use call_stats::CallStats;
 pub use calling::CallInfo;
-pub use context::Context;
+pub(crate) use context::Context;
 pub use control::{RuntimeStats, ShutdownReport};
 pub use current::current;
-pub use error::{AckError, RegisterError, SendError};
+pub(crate) use error::SendError;
+pub use error::{AckError, RegisterError};
 pub use executor::Spawner;
 pub use groups::{GroupSendReport, JoinGroupError};
 pub use info::{ProcessInfo, ProcessStatus};
 pub use mailbox::{MailboxLimits, OverflowPolicy};
-pub use process::{IntoExitReason, ProcessHandle};
+pub use process::IntoExitReason;
+pub(crate) use process::ProcessHandle;
 pub use receive_marker::ReceiveMarker;
-pub use received::Received;
-pub use remote::{AckFuture, DeliveryMode, HolderFuture, Remote, RequestHead};
-pub use runtime::Runtime;
+pub(crate) use received::Received;
+pub use receiver::RECEIVE_BUDGET;
+pub(crate) use remote::{AckFuture, DeliveryMode, HolderFuture, Remote, RequestHead};
+pub(crate) use runtime::Runtime;
 pub use spawn::SpawnOptions;
 pub use timers::TimerRef;

@@ -27,7 +27,7 @@ use super::runtime::Runtime;
 
 /// How a message is sent that keeps no order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeliveryMode {
+pub(crate) enum DeliveryMode {
     /// Reliably, as long as the connection lives.
     Unordered,
     /// In one datagram, which may be lost.
@@ -36,7 +36,7 @@ pub enum DeliveryMode {
 
 /// A typed request to another node, without its body.
 #[derive(Debug, Clone, Copy)]
-pub struct RequestHead<'a> {
+pub(crate) struct RequestHead<'a> {
     /// The serial of the sender.
     pub(crate) from: u64,
     /// The server, or with a `name`, any pid of its node.
@@ -52,14 +52,14 @@ pub struct RequestHead<'a> {
 }
 
 /// The result of [`Remote::acked`].
-pub type AckFuture<'a> = Pin<Box<dyn Future<Output = Result<(), AckError>> + Send + 'a>>;
+pub(crate) type AckFuture<'a> = Pin<Box<dyn Future<Output = Result<(), AckError>> + Send + 'a>>;
 
 /// The result of [`Remote::register_server`]: the process that has the name in the end, or why the server cannot have it.
 /// That reason is `Shutdown` if the node is leaving.
-pub type HolderFuture = Pin<Box<dyn Future<Output = Result<Pid, ExitReason>> + Send>>;
+pub(crate) type HolderFuture = Pin<Box<dyn Future<Output = Result<Pid, ExitReason>> + Send>>;
 
 /// The way of a runtime to processes of other nodes.
-pub trait Remote: Send + Sync + 'static {
+pub(crate) trait Remote: Send + Sync + 'static {
     /// Queues a signal of the local process `from` (0 for the node itself) to a process of another node.
     /// Never blocks.
     ///
@@ -177,12 +177,10 @@ pub trait Remote: Send + Sync + 'static {
     fn runtime_ended(&self) {}
 }
 
-/// # Plumbing: attaching a node
-///
-/// A node calls these. An application needs them only if it implements [`Remote`].
+// What a node calls to attach itself.
 impl Runtime {
     /// Connects the runtime to its node. Returns `false` if it had one already.
-    pub fn attach_remote(&self, remote: Arc<dyn Remote>) -> bool {
+    pub(crate) fn attach_remote(&self, remote: Arc<dyn Remote>) -> bool {
         let is_first = self.set_remote(remote);
         if is_first {
             self.inner.groups.announce(self);
@@ -192,7 +190,7 @@ impl Runtime {
 
     /// Makes the runtime call [`Remote::ended`] once when the process ends. Returns `false` if the process is
     /// not alive.
-    pub fn track(&self, pid: Pid) -> bool {
+    pub(crate) fn track(&self, pid: Pid) -> bool {
         let Some(cell) = self.local(pid) else { return false };
         let state = cell.lock();
         let alive = state.relations().is_ok();

@@ -171,7 +171,7 @@ impl ClusterNodeBuilder {
     /// Lets the node accept and dial TCP on its port, besides UDP. Default [`TcpMode::Off`].
     ///
     /// A stream carries the same QUIC datagrams, so certificates, rights and guarantees are the same on both paths. A
-    /// [client](super::ClusterClient) that connects over TCP can also reach the other members through this node, if it has the
+    /// [client](crate::ClusterClient) that connects over TCP can also reach the other members through this node, if it has the
     /// right `attach:observe` here. `docs/TCP.md` tells when to choose which mode.
     ///
     /// ```

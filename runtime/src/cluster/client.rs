@@ -66,7 +66,7 @@ fn list(errors: &[(SocketAddr, ConnectError)]) -> String {
 /// [`ServerRef`](crate::ServerRef): calls, links, monitors, groups, and processes of the client's own.
 ///
 /// ```
-/// use regatta::cluster::ClusterClient;
+/// use regatta::ClusterClient;
 /// # use regatta::{ClusterNode, Identity, Runtime};
 ///
 /// # #[tokio::main]
@@ -110,7 +110,8 @@ impl ClusterClient {
     /// client has no member left. The client can use IPv6 only if the first result has such an address.
     ///
     /// ```
-    /// use regatta::cluster::{ClusterClient, DnsSeeds};
+    /// use regatta::ClusterClient;
+    /// use regatta::cluster::DnsSeeds;
     /// # use regatta::{ClusterNode, Identity, Runtime};
     ///
     /// # #[tokio::main]

@@ -23,6 +23,13 @@
 //! | start a server on another node | [`ClusterNode::start_on`] |
 //! | decide who may connect, and what peers may do | [`Identity`], [`Acl`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
+//!
+//! [`ClusterClient`]: crate::ClusterClient
+//! [`ClusterNode`]: crate::ClusterNode
+//! [`ClusterNode::run_unique_server`]: crate::ClusterNode::run_unique_server
+//! [`ClusterNode::start_on`]: crate::ClusterNode::start_on
+//! [`Identity`]: crate::Identity
+//! [`NodeSettings`]: crate::NodeSettings
 
 // No row uses a row above it, except that `core::blocked` adds a hook for simulations to `ClusterNode`.
 //
@@ -49,7 +56,7 @@
 mod access;
 mod attach;
 mod builder;
-mod client;
+pub(crate) mod client;
 mod core;
 mod debounce;
 mod error;
@@ -61,13 +68,13 @@ mod life;
 mod messages;
 mod metrics;
 mod names;
-mod node;
+pub(crate) mod node;
 mod roster;
-mod settings;
-mod spawn;
+pub(crate) mod settings;
+pub(crate) mod spawn;
 mod start;
 mod state;
-mod trust;
+pub(crate) mod trust;
 mod work;
 
 pub use access::{
@@ -76,7 +83,7 @@ pub use access::{
 };
 pub use attach::RemoteProcess;
 pub use builder::ClusterNodeBuilder;
-pub use client::{ClientError, ClusterClient};
+pub use client::ClientError;
 pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueError};
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
@@ -86,21 +93,20 @@ pub use life::discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
 pub use life::leave::{ApplicationFailed, LeaveReport};
 pub use life::readiness::{NotReady, Readiness};
 pub use names::confirmed::{ConfirmName, ConfirmNameError, FencingToken, Quorum};
-pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
+pub use node::{ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use roster::{Roster, RosterFuture, RosterRow, RosterSummary, RosterWrite};
-pub use settings::{NodeSettings, SettingsError, StartNodeError};
-pub use spawn::{Factory, RemoteChild, SpawnRemote, Spawnable};
+pub use settings::{SettingsError, StartNodeError};
+pub use spawn::{Factory, RemoteChild, Spawnable};
 pub use state::reporters::{Blocked, Report, Reporter};
 #[doc(hidden)]
 pub use trust::NodeCredentials;
 pub use trust::{
-    ALPN, CertificateError, ClusterSecret, Identity, IdentityError, IdentitySummary, Issuer,
-    ParseIssuerError, PeerCertificate, Role, SecretError, SetIdentityError, TRUST_DOMAIN, TlsConfigs,
-    TlsError, endpoint_config,
+    ALPN, CertificateError, ClusterSecret, IdentityError, IdentitySummary, ParseIssuerError, PeerCertificate,
+    Role, SecretError, SetIdentityError, TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
 };
 #[cfg(feature = "generate")]
 pub use trust::{
-    BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, ClusterCa, DEFAULT_CLUSTER, IssueOptions,
-    IssuedCertificate, NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
+    BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, DEFAULT_CLUSTER, IssueOptions, IssuedCertificate,
+    NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
 };

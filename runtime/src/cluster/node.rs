@@ -151,7 +151,7 @@ impl ClusterNode {
         Ok(RemoteNode { node: self.clone(), id })
     }
 
-    /// The names of all connected nodes, sorted, without [clients](super::ClusterClient).
+    /// The names of all connected nodes, sorted, without [clients](crate::ClusterClient).
     #[must_use]
     pub fn peers(&self) -> Vec<String> {
         let peers = self.core().peers.all();
@@ -159,7 +159,7 @@ impl ClusterNode {
         nodes.map(|peer| peer.peer.name.to_string()).collect()
     }
 
-    /// The connections to other nodes and to [clients](super::ClusterClient), sorted by their names.
+    /// The connections to other nodes and to [clients](crate::ClusterClient), sorted by their names.
     #[must_use]
     pub fn connections(&self) -> Vec<ConnectionInfo> {
         self.core().read_engine(|engine| engine.connections().collect())

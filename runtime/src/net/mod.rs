@@ -33,13 +33,13 @@ mod no_tokio;
 mod payoff;
 pub(crate) mod platform;
 mod segments;
-pub mod socket;
+pub(crate) mod socket;
 mod spin;
 mod spinner;
 mod task_thread;
 mod tcp;
 mod turn;
-pub mod udp;
+pub(crate) mod udp;
 
 pub use buffer::ReceiveBuffer;
 pub(crate) use driver::Driver;

@@ -36,17 +36,17 @@
 // | `encoding` | which encoding a request or reply gets, and which ones a server accepts |
 
 mod call;
-mod callbacks;
+pub(crate) mod callbacks;
 mod cbor;
 mod codec;
 mod discarded;
 mod encoding;
-mod error;
+pub(crate) mod error;
 mod forward;
 mod global;
 mod local_call;
-mod reference;
-mod reply;
+pub(crate) mod reference;
+pub(crate) mod reply;
 mod run;
 mod scratch;
 mod spans;
@@ -61,12 +61,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use call::CALL_TIMEOUT;
-pub use callbacks::{Next, Server};
+pub(crate) use callbacks::{Next, Server};
 pub use codec::{Codec, CodecError, LocalOnly};
 pub use discarded::Discarded;
-pub use error::{CallError, StartError};
-pub use reference::{ServerAddress, ServerRef};
-pub use reply::ReplyTo;
+pub(crate) use error::CallError;
+pub use error::StartError;
+pub use reference::ServerAddress;
+pub(crate) use reference::ServerRef;
+pub(crate) use reply::ReplyTo;
 pub use start::ServerOptions;
 pub(crate) use starting::{StartFailure, StartingServer, Wait};
 

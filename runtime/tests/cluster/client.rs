@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::cluster::{ClientError, ClusterClient, ConfirmName, Discovery, Found};
-use regatta::{ClusterCa, ClusterNode, Identity, Limits, Received, Runtime, SpawnRemote};
+use regatta::cluster::{ClientError, ConfirmName, Discovery, Found};
+use regatta::{ClusterCa, ClusterClient, ClusterNode, Identity, Limits, Received, Runtime, SpawnRemote};
 
 use super::world::{Probe, anywhere, bind, connect, park, run, shared};
 

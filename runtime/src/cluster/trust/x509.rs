@@ -338,7 +338,7 @@ mod tests {
     use webpki::EndEntityCert;
 
     use super::*;
-    use crate::cluster::ClusterCa;
+    use crate::ClusterCa;
 
     fn certificate() -> Vec<u8> {
         ClusterCa::generate().expect("a CA").issue("london").expect("an identity").chain()[0].to_vec()

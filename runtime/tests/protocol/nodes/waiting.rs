@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::cluster::{ConfirmName, SpawnError, SpawnRefusal, SpawnRemote};
+use regatta::SpawnRemote;
+use regatta::cluster::{ConfirmName, SpawnError, SpawnRefusal};
 use regatta::prelude::*;
 use regatta::server::StartError;
 use tokio::time::{Instant, sleep};

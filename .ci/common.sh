@@ -147,7 +147,7 @@ need_shop() {
     need_regatta
     workspace build --quiet --test ctl
     need_clippy
-    has_passed first-service || scripts/first-service --build
+    has_passed first-service || scripts/first-service/first-service --build
 }
 
 # Whether this call of .ci/run has already run the step.

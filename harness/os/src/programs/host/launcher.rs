@@ -3,7 +3,6 @@
 //! It is the only fork of the harness, and sheds all that a program could inherit from there: memory, descriptors, signal
 //! dispositions and limits. So a machine is cheap to start, and does not depend on how the harness was started.
 
-use std::ffi::c_long;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::fd::{AsRawFd as _, RawFd};
@@ -176,27 +175,38 @@ fn start_puppet(kept: RawFd) -> io::Result<Tracee> {
 
 /// Runs after a `fork`, so it must neither allocate nor lock.
 fn run_child(parent: u32, is_traced: RawFd, program: RawFd, kept: RawFd) -> ! {
-    // SAFETY: each pointer below is to a local value of the type that its call takes.
-    let call = |number: c_long, arguments: &[u64]| unsafe { raw_call(number, arguments) };
     let mut count = 0_u64;
     let arguments = [c"init".as_ptr() as u64, 0];
 
     // Until the child is traced, only this ends it with the harness. The harness may have died before.
-    let dies_with_parent = call(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, libc::SIGKILL as u64])
-        .is_ok()
-        && call(libc::SYS_getppid, &[]) == Ok(parent.into());
-    if dies_with_parent
-        && call(libc::SYS_fcntl, &[kept as u64, libc::F_SETFD as u64, 0]).is_ok()
-        && call(libc::SYS_read, &[is_traced as u64, &raw mut count as u64, size_of::<u64>() as u64]).is_ok()
-    {
+    // SAFETY: the calls take no pointer.
+    let dies_with_parent = unsafe {
+        raw_call(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, libc::SIGKILL as u64]).is_ok()
+            && raw_call(libc::SYS_getppid, &[]) == Ok(parent.into())
+    };
+    // SAFETY: `fcntl` takes no pointer here, and `read` writes at most the bytes of `count`.
+    let is_ready = dies_with_parent
+        && unsafe {
+            raw_call(libc::SYS_fcntl, &[kept as u64, libc::F_SETFD as u64, 0]).is_ok()
+                && raw_call(
+                    libc::SYS_read,
+                    &[is_traced as u64, &raw mut count as u64, size_of::<u64>() as u64],
+                )
+                .is_ok()
+        };
+    if is_ready {
         let flags = libc::AT_EMPTY_PATH as u64;
-        let _failed = call(
-            libc::SYS_execveat,
-            &[program as u64, c"".as_ptr() as u64, arguments.as_ptr() as u64, 0, flags],
-        );
+        // SAFETY: both strings end with a zero, and so does the list of arguments.
+        let _failed = unsafe {
+            raw_call(
+                libc::SYS_execveat,
+                &[program as u64, c"".as_ptr() as u64, arguments.as_ptr() as u64, 0, flags],
+            )
+        };
     }
     loop {
-        let _never = call(libc::SYS_exit_group, &[1]);
+        // SAFETY: the call takes no pointer.
+        let _never = unsafe { raw_call(libc::SYS_exit_group, &[1]) };
     }
 }
 

@@ -54,26 +54,31 @@ impl Tracee {
             | libc::PTRACE_O_TRACEVFORK
             | libc::PTRACE_O_TRACEEXEC
             | libc::PTRACE_O_TRACEEXIT;
-        self.tell(libc::PTRACE_SEIZE, 0, options as u64)
+        // SAFETY: the request takes no pointer.
+        unsafe { self.tell(libc::PTRACE_SEIZE, 0, options as u64) }
     }
 
     pub(crate) fn resume(self, signal: Option<i32>) {
-        let _killed = self.tell(libc::PTRACE_CONT, 0, signal.unwrap_or(0) as u64);
+        // SAFETY: the request takes no pointer.
+        let _killed = unsafe { self.tell(libc::PTRACE_CONT, 0, signal.unwrap_or(0) as u64) };
     }
 
     pub(crate) fn resume_to_boundary(self) {
-        let _killed = self.tell(libc::PTRACE_SYSCALL, 0, 0);
+        // SAFETY: the request takes no pointer.
+        let _killed = unsafe { self.tell(libc::PTRACE_SYSCALL, 0, 0) };
     }
 
     /// Runs one instruction.
     pub(crate) fn step(self) -> Stop {
-        let _killed = self.tell(libc::PTRACE_SINGLESTEP, 0, 0);
+        // SAFETY: the request takes no pointer.
+        let _killed = unsafe { self.tell(libc::PTRACE_SINGLESTEP, 0, 0) };
         self.wait()
     }
 
     /// Asks a running thread to stop, without a signal that it could see.
     pub(crate) fn interrupt(self) {
-        let _killed = self.tell(libc::PTRACE_INTERRUPT, 0, 0);
+        // SAFETY: the request takes no pointer.
+        let _killed = unsafe { self.tell(libc::PTRACE_INTERRUPT, 0, 0) };
     }
 
     pub(crate) fn wait(self) -> Stop {
@@ -147,7 +152,8 @@ impl Tracee {
 
     /// After [`Stop::Cloned`], the new thread. It has stopped before its first instruction.
     pub(crate) fn await_child(self) -> Self {
-        let child = Self(self.read::<u64>(libc::PTRACE_GETEVENTMSG, 0) as i32);
+        // SAFETY: the request writes one `unsigned long`.
+        let child = Self(unsafe { self.read::<u64>(libc::PTRACE_GETEVENTMSG, 0) } as i32);
         assert!(child.0 > 0, "a thread was killed from outside while it started another");
         child.wait();
         child
@@ -155,38 +161,48 @@ impl Tracee {
 
     /// Of the call that it has just left.
     pub(crate) fn result(self) -> Result<u64, Errno> {
-        decode_result(self.read(libc::PTRACE_PEEKUSER, std::mem::offset_of!(Registers, rax) as u64))
+        // SAFETY: the request writes one word.
+        decode_result(unsafe {
+            self.read(libc::PTRACE_PEEKUSER, std::mem::offset_of!(Registers, rax) as u64)
+        })
     }
 
     pub(crate) fn registers(self) -> Registers {
-        self.read(libc::PTRACE_GETREGS, 0)
+        // SAFETY: the request writes a `user_regs_struct`.
+        unsafe { self.read(libc::PTRACE_GETREGS, 0) }
     }
 
     pub(crate) fn set_registers(self, registers: &Registers) {
-        self.write(libc::PTRACE_SETREGS, 0, registers);
+        // SAFETY: the request reads a `user_regs_struct`.
+        unsafe { self.write(libc::PTRACE_SETREGS, 0, registers) };
     }
 
     /// Those of x87 and SSE.
     pub(crate) fn vector_registers(self) -> [u8; size_of::<libc::user_fpregs_struct>()] {
-        self.read(libc::PTRACE_GETFPREGS, 0)
+        // SAFETY: the request writes a `user_fpregs_struct`.
+        unsafe { self.read(libc::PTRACE_GETFPREGS, 0) }
     }
 
     /// The signals that it blocks.
     pub(crate) fn mask(self) -> SignalSet {
-        self.read(libc::PTRACE_GETSIGMASK, size_of::<SignalSet>() as u64)
+        // SAFETY: the request writes as many bytes as it is told.
+        unsafe { self.read(libc::PTRACE_GETSIGMASK, size_of::<SignalSet>() as u64) }
     }
 
     pub(crate) fn set_mask(self, mask: SignalSet) {
-        self.write(libc::PTRACE_SETSIGMASK, size_of::<SignalSet>() as u64, &mask);
+        // SAFETY: the request reads as many bytes as it is told.
+        unsafe { self.write(libc::PTRACE_SETSIGMASK, size_of::<SignalSet>() as u64, &mask) };
     }
 
     /// Of a [`Stop::Signal`].
     pub(crate) fn signal_info(self) -> SignalInfo {
-        self.read(libc::PTRACE_GETSIGINFO, 0)
+        // SAFETY: the request writes a `siginfo_t`, which has the size of `SignalInfo`.
+        unsafe { self.read(libc::PTRACE_GETSIGINFO, 0) }
     }
 
     pub(crate) fn set_signal_info(self, info: &SignalInfo) {
-        self.write(libc::PTRACE_SETSIGINFO, 0, info);
+        // SAFETY: the request reads a `siginfo_t`, which has the size of `SignalInfo`.
+        unsafe { self.write(libc::PTRACE_SETSIGINFO, 0, info) };
     }
 
     /// The signals that are queued for this thread alone.
@@ -206,7 +222,9 @@ impl Tracee {
         let mut pending = Vec::new();
         for off in (0..).step_by(BATCH) {
             let range = libc::ptrace_peeksiginfo_args { off, flags, nr: BATCH as i32 };
-            let batch: [SignalInfo; BATCH] = self.read(libc::PTRACE_PEEKSIGINFO, &raw const range as u64);
+            // SAFETY: the request reads `range`, and writes at most `BATCH` times a `siginfo_t`.
+            let batch: [SignalInfo; BATCH] =
+                unsafe { self.read(libc::PTRACE_PEEKSIGINFO, &raw const range as u64) };
             pending.extend(batch.into_iter().filter(|info| info.signal != 0));
             if batch[BATCH - 1].signal == 0 {
                 break;
@@ -263,24 +281,30 @@ impl Tracee {
 
     /// Overwrites code, which [`Memory`] may not.
     pub(super) fn patch(self, address: u64, code: [u8; 8]) -> Result<(), Errno> {
-        self.tell(libc::PTRACE_POKETEXT, address, u64::from_le_bytes(code))
+        // SAFETY: the address is the tracee's, and the data is the word itself.
+        unsafe { self.tell(libc::PTRACE_POKETEXT, address, u64::from_le_bytes(code)) }
     }
 
-    /// For a request that writes nothing in the tracer.
-    fn tell(self, request: c_uint, address: u64, data: u64) -> Result<(), Errno> {
-        // SAFETY: no request of this file that comes here writes to the tracer's memory.
+    /// # Safety
+    /// `address` and `data` are right for the request. Where it takes a pointer into the tracer, that pointer is valid.
+    unsafe fn tell(self, request: c_uint, address: u64, data: u64) -> Result<(), Errno> {
+        // SAFETY: as for this function.
         unsafe { raw_call(libc::SYS_ptrace, &[request.into(), self.0 as u64, address, data]) }.map(drop)
     }
 
-    fn write<T: Plain>(self, request: c_uint, address: u64, value: &T) {
-        let _killed = self.tell(request, address, &raw const *value as u64);
+    /// # Safety
+    /// `address` is right for the request, which reads at most a `T` and writes nothing in the tracer.
+    unsafe fn write<T: Plain>(self, request: c_uint, address: u64, value: &T) {
+        // SAFETY: as for this function.
+        let _killed = unsafe { self.tell(request, address, &raw const *value as u64) };
     }
 
-    fn read<T: Plain>(self, request: c_uint, address: u64) -> T {
+    /// # Safety
+    /// `address` is right for the request, which writes at most a `T`.
+    unsafe fn read<T: Plain>(self, request: c_uint, address: u64) -> T {
         let mut value = zeroed();
-        let arguments = [request.into(), self.0 as u64, address, &raw mut value as u64];
-        // SAFETY: each caller in this file asks for the type that its request writes.
-        let _killed = unsafe { raw_call(libc::SYS_ptrace, &arguments) };
+        // SAFETY: as for this function. Any bytes are a valid `Plain` value.
+        let _killed = unsafe { self.tell(request, address, &raw mut value as u64) };
         value
     }
 }

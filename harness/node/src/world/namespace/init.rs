@@ -127,6 +127,10 @@ fn block_signals() {
 }
 
 fn signal_all(signal: i32) {
+    // Anywhere else, the signal would reach all processes of the user. An assertion would allocate, which a fork must not.
+    if !getpid().is_init() {
+        exit(SIGNALLED + libc::SIGABRT);
+    }
     // SAFETY: a plain system call. From init, it reaches the other processes of the namespace.
     unsafe { libc::kill(-1, signal) };
 }

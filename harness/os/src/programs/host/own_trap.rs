@@ -89,21 +89,51 @@ pub(crate) const CPUID: &[u8] = &[0x0f, 0xa2];
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use super::*;
 
+    /// The handler needs no trap, so its tests run on every processor. Tests that share a process install it once.
+    static HAS_HANDLER: LazyLock<bool> = LazyLock::new(install_handler);
+
     #[test]
-    fn the_tracer_and_its_new_threads_get_the_real_answers() {
+    fn the_handler_gives_the_real_answer_and_skips_the_instruction() {
+        assert!(*HAS_HANDLER);
+        let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(7, 0);
+        // The handler leaves the trap on.
+        let _trap = OwnTrap(());
+
+        // SAFETY: zeros are valid for both.
+        let (mut info, mut context): (siginfo_t, libc::ucontext_t) = unsafe { mem::zeroed() };
+        let instruction = CPUID.as_ptr() as i64;
+        info.si_code = libc::SI_KERNEL;
+        context.uc_mcontext.gregs[REG_RIP as usize] = instruction;
+        context.uc_mcontext.gregs[REG_RAX as usize] = 7;
+        // SAFETY: these are the arguments that Linux gives for a trapped `cpuid`.
+        unsafe { on_fault(SIGSEGV, &raw mut info, (&raw mut context).cast()) };
+
+        let register = |register: c_int| context.uc_mcontext.gregs[register as usize];
+        assert_eq!([REG_RAX, REG_RBX, REG_RCX, REG_RDX].map(register), [eax, ebx, ecx, edx].map(i64::from));
+        assert_eq!(register(REG_RIP), instruction + 2);
+    }
+
+    #[test]
+    fn the_trap_starts_wherever_the_processor_has_it_and_changes_no_answer() {
+        assert!(*HAS_HANDLER);
+        // Even allowing the instruction fails where it cannot be trapped.
+        let can_trap = set_trap(false);
         let ask = || [(0, 0), (7, 0), (7, 1)].map(|(leaf, subleaf)| __cpuid_count(leaf, subleaf));
         let real = ask();
 
-        let _trap = OwnTrap::start();
+        let trap = OwnTrap::start();
+        assert_eq!(trap.is_some(), can_trap);
         assert_eq!(ask(), real);
         assert_eq!(std::thread::spawn(ask).join().unwrap(), real);
     }
 
     #[test]
     fn a_real_fault_still_ends_the_process() {
-        let _trap = OwnTrap::start();
+        assert!(*HAS_HANDLER);
         let mut status = 0;
         // SAFETY: the child makes only raw calls, and ends at an instruction that needs privileges.
         unsafe {

@@ -1,93 +1,105 @@
-//! Adds lines to the text of a `Cargo.toml`, and leaves every other line as it is.
-//!
-//! The place of a line is guessed from the text. A guess counts only if the new text parses to the old content and the addition.
+//! Adds entries to a `Cargo.toml`, and keeps its comments and its layout.
 
-use toml::{Table, Value};
+use toml_edit::{ArrayOfTables, DocumentMut, Item, Table, TableLike, Value, value};
 
-use crate::source::toml_string;
-
-pub(super) struct Manifest {
-    text: String,
-    content: Table,
+pub(super) struct Manifest<'a> {
+    original: &'a str,
+    document: DocumentMut,
+    /// The number of tables that were added.
+    added: isize,
+    is_changed: bool,
 }
 
-impl Manifest {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let content = text.parse().map_err(|error| format!("Cargo.toml cannot be read: {error}"))?;
-        Ok(Self { text: text.to_owned(), content })
+impl<'a> Manifest<'a> {
+    pub(super) fn parse(original: &'a str) -> Result<Self, String> {
+        let text = original.replace("\r\n", "\n");
+        let document = text.parse().map_err(|error| format!("Cargo.toml cannot be read: {error}"))?;
+        Ok(Self { original, document, added: 0, is_changed: false })
     }
 
-    pub(super) fn into_text(self) -> String {
-        self.text
+    /// The new text; `None` if nothing was added.
+    pub(super) fn into_text(self) -> Option<String> {
+        // toml_edit keeps neither of these.
+        let mark = if self.original.starts_with('\u{feff}') { "\u{feff}" } else { "" };
+        let ending = if self.original.contains("\r\n") { "\r\n" } else { "\n" };
+        self.is_changed.then(|| format!("{mark}{}", self.document).replace('\n', ending))
     }
 
-    /// Adds a line to a table, or else adds the table too.
-    pub(super) fn add_key(&mut self, table: &str, line: &str) -> Result<(), String> {
-        let header = format!("[{table}]");
-        let section = format!("{header}\n{line}\n");
-        let in_table = self.end_of_table(&header).map(|end| self.inserted(end, &format!("{line}\n")));
-        self.add(&section, in_table)
+    /// Sets a key in the table at `path`. A missing table is added at the end of the file.
+    pub(super) fn add_key(&mut self, path: &[&str], key: &str, new: Value) -> Result<(), String> {
+        let header = self.lacks_header(path).then(|| self.last_table());
+
+        let mut item = self.document.as_item_mut();
+        for name in path {
+            let parent = entries(item, path)?;
+            if !parent.contains_key(name) {
+                let mut table = Table::new();
+                table.set_implicit(true);
+                // Within an inline table, `insert` makes this table inline too.
+                parent.insert(name, table.into());
+            }
+            item = parent.get_mut(name).expect("the table has this key now");
+        }
+        if let (Some(mut header), Some(table)) = (header, item.as_table_mut()) {
+            // These are tables such as `[dev-dependencies.serde]`, which keep their places.
+            header.extend(std::mem::take(table));
+            *table = header;
+        }
+
+        entries(item, path)?.insert(key, value(new));
+        self.is_changed = true;
+        Ok(())
     }
 
     /// Declares a test target without the standard harness, unless it is declared.
     pub(super) fn add_test(&mut self, name: &str) -> Result<(), String> {
-        let mut tests = self.content.get("test").and_then(Value::as_array).into_iter().flatten();
-        match tests.find(|test| test.get("name").and_then(Value::as_str) == Some(name)) {
-            Some(test) if test.get("harness") == Some(&Value::Boolean(false)) => Ok(()),
-            Some(_) => Err(format!("the test `{name}` in Cargo.toml needs `harness = false` to be a suite")),
-            None => self.add(&format!("[[test]]\nname = {}\nharness = false\n", toml_string(name)), None),
+        let mut tests = (0..).map_while(|index| self.document.get("test")?.get(index));
+        if let Some(test) = tests.find(|test| test.get("name").and_then(Item::as_str) == Some(name)) {
+            return match test.get("harness").and_then(Item::as_bool) {
+                Some(false) => Ok(()),
+                _ => Err(format!("the test `{name}` in Cargo.toml needs `harness = false` to be a suite")),
+            };
         }
-    }
 
-    /// Adds the content of `section`. The new text is `preferred`, or else has the section at its end.
-    fn add(&mut self, section: &str, preferred: Option<String>) -> Result<(), String> {
-        let mut content = self.content.clone();
-        merge(&mut content, Self::parse(section)?.content);
-
-        let appended = self.inserted(self.text.len(), &format!("\n{section}"));
-        let mut texts = preferred.into_iter().chain([appended]);
-        let Some(text) = texts.find(|text| text.parse::<Table>().is_ok_and(|parsed| parsed == content))
-        else {
-            return Err(format!(
-                "these lines do not fit into Cargo.toml, which must have this table under a header in brackets:\n\n{section}"
-            ));
-        };
-        *self = Self { text, content };
+        let mut test = self.last_table();
+        test.insert("name", value(name));
+        test.insert("harness", value(false));
+        let tests = self.document.entry("test").or_insert(ArrayOfTables::new().into());
+        let remedy =
+            "the suite does not fit into Cargo.toml; declare each test there under a header `[[test]]`";
+        tests.as_array_of_tables_mut().ok_or(remedy)?.push(test);
+        self.is_changed = true;
         Ok(())
     }
 
-    /// The offset after the last entry of a table. Comments after that entry are about the next table.
-    fn end_of_table(&self, header: &str) -> Option<usize> {
-        let mut end = None;
-        let mut offset = 0;
-        for line in self.text.split_inclusive('\n') {
-            offset += line.len();
-            let code = line.split('#').next().unwrap_or_default().trim();
-            if end.is_some() && code.starts_with('[') {
-                break;
-            }
-            if code == header || (end.is_some() && !code.is_empty()) {
-                end = Some(offset);
+    /// Whether the table at `path` has no header yet, and is written neither inline nor with dotted keys.
+    fn lacks_header(&self, path: &[&str]) -> bool {
+        let mut table = self.document.as_table();
+        for name in path {
+            match table.get(name) {
+                Some(Item::Table(inner)) => table = inner,
+                Some(_) => return false,
+                None => return true,
             }
         }
-        end
+        table.is_implicit() && !table.is_dotted()
     }
 
-    /// The text with whole lines at an offset. They get the line ending of the file.
-    fn inserted(&self, offset: usize, lines: &str) -> String {
-        let ending = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
-        let (before, after) = self.text.split_at(offset);
-        let missing = if before.ends_with('\n') { "" } else { ending };
-        [before, missing, &lines.replace('\n', ending), after].concat()
+    /// An empty table that follows all other tables, and the comments at the end of the file.
+    fn last_table(&mut self) -> Table {
+        let comments = self.document.trailing().as_str().unwrap_or_default().trim_end();
+        let prefix = if comments.is_empty() { "\n".to_owned() } else { format!("{comments}\n\n") };
+        self.document.set_trailing("");
+        self.added += 1;
+
+        let mut table = Table::new();
+        table.decor_mut().set_prefix(prefix);
+        // A file has fewer tables than bytes.
+        table.set_position(Some(self.original.len().cast_signed() + self.added));
+        table
     }
 }
 
-fn merge(table: &mut Table, addition: Table) {
-    for (key, value) in addition {
-        match (table.get_mut(&key), value) {
-            (Some(Value::Table(old)), Value::Table(new)) => merge(old, new),
-            (Some(Value::Array(old)), Value::Array(new)) => old.extend(new),
-            (_, value) => drop(table.insert(key, value)),
-        }
-    }
+fn entries<'a>(item: &'a mut Item, path: &[&str]) -> Result<&'a mut dyn TableLike, String> {
+    item.as_table_like_mut().ok_or_else(|| format!("`{}` in Cargo.toml must be a table", path.join(".")))
 }

@@ -7,7 +7,7 @@
 // |---|---|
 // | `program` | writes the scenario for a command or a binary |
 // | `package` | asks Cargo about the crate |
-// | `manifest` | adds lines to `Cargo.toml` |
+// | `manifest` | adds entries to `Cargo.toml` |
 // | `split` | turns `main.rs` into a library and a small program |
 // | `changes` | writes all files or none |
 // | `versions` | finds out which locked dependencies will move |
@@ -33,7 +33,7 @@ use self::manifest::Manifest;
 use self::package::Package;
 use self::program::ProgramArgs;
 use self::versions::Locked;
-use crate::source::{SourceArgs, toml_string};
+use crate::source::SourceArgs;
 
 /// Add a first scenario to this project: for any program, or with a test suite for the crate in this folder.
 #[derive(Debug, Args)]
@@ -146,15 +146,15 @@ impl InitArgs {
                 Some(source) => source,
                 None => self.source.source()?.dependency("harness"),
             };
-            manifest.add_key("dev-dependencies", &format!("regatta-harness = {{ {source} }}"))?;
+            let dependency = format!("{{ {source} }}").parse().expect("a source consists of TOML keys");
+            manifest.add_key(&["dev-dependencies"], "regatta-harness", dependency)?;
         }
         manifest.add_test(suite)?;
         if suite != SUITE_NAME && package.named_suite().is_none() {
-            manifest.add_key("package.metadata.regatta", &format!("suite = {}", toml_string(suite)))?;
+            manifest.add_key(&["package", "metadata", "regatta"], "suite", suite.into())?;
         }
 
-        let after = manifest.into_text();
-        if after != before {
+        if let Some(after) = manifest.into_text() {
             plan.changes.push(Change::replace(MANIFEST, before, after));
         }
         Ok(())

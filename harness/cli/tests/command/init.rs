@@ -105,6 +105,23 @@ fn the_manifest_keeps_its_comments_its_layout_and_its_line_endings() {
 }
 
 #[test]
+fn a_table_without_a_header_gets_its_entry_too() {
+    for manifest in [
+        format!("dev-dependencies = {{}}\n{PACKAGE}metadata = {{ a = 1 }}\n"),
+        format!("dev-dependencies.a = '1'\n{PACKAGE}metadata.a = 1\n"),
+    ] {
+        let folder = library(&format!("{manifest}# The end."));
+        init(&folder, &["--suite", "faults"]);
+
+        let text = read(&folder, "Cargo.toml");
+        let content: toml::Table = text.parse().expect("it is TOML");
+        assert!(content["dev-dependencies"].get("regatta-harness").is_some(), "{text}");
+        assert_eq!(content["package"]["metadata"]["regatta"]["suite"].as_str(), Some("faults"));
+        assert!(text.contains("# The end.\n"), "{text}");
+    }
+}
+
+#[test]
 fn the_harness_comes_from_where_the_crate_gets_the_runtime() {
     for (runtime, harness) in [
         ("regatta = { path = '../regatta/runtime' }", r#"path = "../regatta/harness""#),
@@ -171,7 +188,7 @@ fn a_refusal_changes_nothing() {
     changes_nothing(&Folder::new(), &[], 64, "in no crate");
     changes_nothing(&library("[package"), &[], 64, "Cargo does not accept");
     changes_nothing(&library(&PACKAGE.replace("2021", "2015")), &[], 64, "`edition`");
-    changes_nothing(&library(&format!("dev-dependencies = {{}}\n{PACKAGE}")), &[], 64, "do not fit");
+    changes_nothing(&library(&format!("test = []\n{PACKAGE}")), &[], 64, "does not fit");
     changes_nothing(&library(PACKAGE), &["--suite", "../up"], 64, "cannot name a suite");
     changes_nothing(&library(PACKAGE), &["--path", "."], 64, "not the root of a clone");
     changes_nothing(&program("fn main() {}\n"), &["--split-main"], 64, "no line `#[tokio::main]`");

@@ -18,5 +18,5 @@ pub use events::{Event, Events};
 pub use pool::{Answer, Pool};
 pub(crate) use pool::{BodyUse, CLIENT_LIMITS, ON_HINDRANCE, OnHindrance, Reply};
 pub use request::Request;
-pub(crate) use request::{is_plain_in_path, percent_encode};
+pub(crate) use request::encode_path;
 pub use response::Response;

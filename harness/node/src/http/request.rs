@@ -1,11 +1,12 @@
 //! A request, and how it is sent.
 
-use std::fmt::{self, Display, Write as _};
+use std::fmt::{self, Display};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
 use http_body_util::Full;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use regatta_os::allocation::uncounted_future;
 use serde::Serialize;
 
@@ -28,7 +29,7 @@ impl Request {
     /// A request without a body. In `path`, spaces, control characters, `"`, `<`, `>`, backticks and all that is not ASCII are
     /// percent-encoded. As in a browser, a `#` and what follows it are not sent.
     pub fn new(method: &str, path: impl Display) -> Self {
-        let path = percent_encode(&path.to_string(), is_plain_in_path);
+        let path = encode_path(&path.to_string());
         Self { method: method.to_owned(), path, headers: Vec::new(), body: Vec::new() }
     }
 
@@ -91,22 +92,10 @@ impl fmt::Debug for Request {
     }
 }
 
-/// Whether a byte of a path or a query is sent as it is written.
-pub(crate) fn is_plain_in_path(byte: u8) -> bool {
-    byte.is_ascii_graphic() && !b"\"<>`".contains(&byte)
-}
-
-pub(crate) fn percent_encode(text: &str, is_plain: fn(u8) -> bool) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if is_plain(byte) {
-            encoded.push(byte.into());
-        } else {
-            // Writing to a string does not fail.
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
+/// Percent-encodes what a path or a query cannot have. Its separators and its escapes stay.
+pub(crate) fn encode_path(path: &str) -> String {
+    const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
+    utf8_percent_encode(path, ENCODED).to_string()
 }
 
 /// Checks a part of a request.

@@ -1,8 +1,12 @@
 //! The address of a server that is no node of the run.
+//!
+//! The crate `http` reads the scheme and the authority. The path is cut off first, because it may have placeholders and spaces.
 
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 
+use http::Uri;
+use http::uri::Scheme;
 use thiserror::Error;
 
 /// A URL with the scheme `http` or `https`.
@@ -43,32 +47,43 @@ impl FromStr for Url {
     type Err = UrlError;
 
     fn from_str(text: &str) -> Result<Self, UrlError> {
-        let (scheme, rest) = text.split_once("://").ok_or(UrlError::Scheme)?;
-        let (is_https, usual_port) = match &*scheme.to_ascii_lowercase() {
-            "http" => (false, 80),
-            "https" => (true, 443),
-            _ => return Err(UrlError::Scheme),
-        };
+        let (_, rest) = text.split_once("://").ok_or(UrlError::Scheme)?;
         let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
         if authority.contains('@') {
             return Err(UrlError::Credentials);
         }
 
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0).ok_or(UrlError::Port)?),
-            None => (authority, usual_port),
+        let origin: Uri = text[..text.len() - path.len()].parse().map_err(|_| UrlError::Host)?;
+        let (is_https, usual_port) = match origin.scheme() {
+            Some(scheme) if *scheme == Scheme::HTTP => (false, 80),
+            Some(scheme) if *scheme == Scheme::HTTPS => (true, 443),
+            _ => return Err(UrlError::Scheme),
         };
-        let is_name = host.starts_with(char::is_alphanumeric)
-            && host.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
-        let host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-            Some(address) if address.parse::<Ipv6Addr>().is_ok() => address,
-            None if is_name => host,
+
+        // `Uri` takes a malformed port for a missing port, and allows hosts that no resolver knows.
+        let host = origin.host().ok_or(UrlError::Host)?;
+        let port = match authority.strip_prefix(host) {
+            Some("") => usual_port,
+            Some(port) if port.starts_with(':') => {
+                origin.port_u16().filter(|port| *port > 0).ok_or(UrlError::Port)?
+            }
             _ => return Err(UrlError::Host),
         };
+        let host = resolvable(host).ok_or(UrlError::Host)?;
 
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
         Ok(Self { is_https, authority: authority.to_owned(), host: host.to_owned(), port, path })
     }
+}
+
+/// A name, or an IP address without its brackets.
+fn resolvable(host: &str) -> Option<&str> {
+    if let Some(address) = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        return address.parse::<Ipv6Addr>().is_ok().then_some(address);
+    }
+    let is_name = host.starts_with(char::is_alphanumeric)
+        && host.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
+    is_name.then_some(host)
 }
 
 #[cfg(test)]
@@ -81,6 +96,10 @@ mod tests {
             ("HTTPS://shop.test", Ok("shop.test 443 /")),
             ("http://[::1]?to=a@b", Ok("::1 80 /?to=a@b")),
             ("http://[::1]:81/a:b", Ok("::1 81 /a:b")),
+            ("http://shop.test/{{row.a}} é", Ok("shop.test 80 /{{row.a}} é")),
+            ("ftp://shop.test", Err(UrlError::Scheme)),
+            ("http://[::1]x:81", Err(UrlError::Host)),
+            ("http://shop.test:", Err(UrlError::Port)),
             ("shop.test/a", Err(UrlError::Scheme)),
             ("http://ann:secret@shop.test", Err(UrlError::Credentials)),
             ("http://{{env.HOST}}/", Err(UrlError::Host)),

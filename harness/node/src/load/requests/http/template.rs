@@ -8,13 +8,14 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{Method, Uri};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use regatta_scenario::condition::Value;
 use regatta_scenario::model::{HttpRequest, RequestPiece, ValueSource};
 use serde_json::Value as Json;
 
 use super::json;
 use crate::behaviour::{Failure, LoadRequest};
-use crate::http::{Outgoing, is_plain_in_path, percent_encode};
+use crate::http::{Outgoing, encode_path};
 
 /// What the requests of one operation can use. Each value is a map, or null if there is no such source.
 pub(super) struct Values<'a> {
@@ -93,9 +94,7 @@ impl Template {
 impl<T: Clone> Part<T> {
     fn new(pieces: &[RequestPiece], place: Place, parse: fn(String) -> Option<T>) -> Self {
         let encoded = pieces.iter().map(|piece| match piece {
-            RequestPiece::Text(text) if place == Place::Path => {
-                RequestPiece::Text(percent_encode(text, is_plain_in_path))
-            }
+            RequestPiece::Text(text) if place == Place::Path => RequestPiece::Text(encode_path(text)),
             other => other.clone(),
         });
         let pieces: Vec<_> = encoded.collect();
@@ -144,10 +143,7 @@ impl Place {
             Self::Plain => text,
             // As a segment, `..` would lead to another path.
             Self::Path if matches!(&*text, "." | "..") => text.replace('.', "%2E").into(),
-            // The unreserved characters of RFC 3986, section 2.3.
-            Self::Path | Self::Form => {
-                percent_encode(&text, |byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)).into()
-            }
+            Self::Path | Self::Form => utf8_percent_encode(&text, ENCODED_IN_VALUE).to_string().into(),
             Self::Json if is_quoted => {
                 let quoted = Json::from(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned().into()
@@ -203,3 +199,6 @@ fn refusal(pieces: &[RequestPiece], place: Place) -> Failure {
     let names = Vec::from_iter(names).join("`, `");
     Failure::NoEffect(format!("the request is not sent with the value of `{names}`; look for a line break"))
 }
+
+/// All but the unreserved characters of RFC 3986, section 2.3.
+const ENCODED_IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

@@ -2,10 +2,16 @@
 //!
 //! The bytes may come from a stranger. They must be DER; whatever they are, reading them takes one pass and
 //! returns either the fields or [`Malformed`]. No signature is verified here: that is the job of `rustls`.
+//!
+//! The reader is written by hand, because it runs before a peer is authenticated, and no crate keeps that promise:
+//! - `x509-cert` copies every field, sorts the attributes of a name, and refuses times before 1970. Its version 0.2 sorts in
+//!   [quadratic time](https://github.com/RustCrypto/formats/issues/2319).
+//! - `x509-parser` accepts lengths that are no DER.
+//! - `webpki` shows neither the validity nor the key usage, and leaves out a URI that is no text.
 
 use thiserror::Error;
 
-use super::calendar::days_since_1970;
+use super::calendar::seconds_at;
 
 /// Why bytes could not be read as a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -278,26 +284,23 @@ impl<'a> Der<'a> {
     pub(super) fn time(&mut self) -> Result<i64, Malformed> {
         let (tag, text) = self.next()?;
         let digits = text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit));
-        let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0'));
-        let (year, rest) = match (tag, digits) {
-            (UTC_TIME, Some(digits)) if digits.len() == 12 => {
-                let (year, rest) = digits.split_at(2);
-                let year = number(year);
-                (if year < 50 { 2000 + year } else { 1900 + year }, rest)
-            }
-            (GENERALIZED_TIME, Some(digits)) if digits.len() == 14 => {
-                let (year, rest) = digits.split_at(4);
-                (number(year), rest)
-            }
-            _ => return Err(Malformed("a time is invalid")),
+        let pairs = digits.and_then(|digits| match digits.as_chunks() {
+            (pairs, []) => Some(pairs),
+            _ => None,
+        });
+        let number = |[tens, ones]: [u8; 2]| 10 * (tens - b'0') + (ones - b'0');
+        let (century, year, rest) = match (tag, pairs) {
+            (UTC_TIME, Some([year, rest @ ..])) => (if number(*year) < 50 { 20 } else { 19 }, year, rest),
+            (GENERALIZED_TIME, Some([century, year, rest @ ..])) => (number(*century), year, rest),
+            _ => return Err(INVALID_TIME),
         };
-        let [month, day, hour, minute, second] = std::array::from_fn(|at| number(&rest[2 * at..][..2]));
-        if !(1..=12).contains(&month) || !(1..=31).contains(&day) || hour > 23 || minute > 59 || second > 59 {
-            return Err(Malformed("a time is invalid"));
-        }
-        Ok(((days_since_1970(year, month, day) * 24 + hour) * 60 + minute) * 60 + second)
+        let year = 100 * i32::from(century) + i32::from(number(*year));
+        let rest: [[u8; 2]; 5] = rest.try_into().map_err(|_| INVALID_TIME)?;
+        seconds_at(year, rest.map(number)).ok_or(INVALID_TIME)
     }
 }
+
+const INVALID_TIME: Malformed = Malformed("a time is invalid");
 
 const BOOLEAN: u8 = 0x01;
 pub(super) const INTEGER: u8 = 0x02;
@@ -363,6 +366,11 @@ mod tests {
         {
             assert_eq!(time(bad), None, "{bad:?}");
         }
+    }
+
+    #[test]
+    fn a_day_that_its_month_lacks_is_refused() {
+        assert_eq!(time("230229000000Z"), None);
     }
 
     #[test]

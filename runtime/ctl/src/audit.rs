@@ -127,7 +127,7 @@ fn contains(chain: &[Part<'_>], hash: &str) -> io::Result<bool> {
         }
         // What follows these lines is unfinished, or was written since they were verified.
         for line in BufReader::new(File::open(file)?).split(b'\n').take(log.lines as usize) {
-            if String::from_utf8_lossy(&line?).trim_start_matches('\u{feff}').starts_with(&start) {
+            if regatta_text::Source::decode(&line?).text().starts_with(&start) {
                 return Ok(true);
             }
         }

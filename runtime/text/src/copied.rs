@@ -2,6 +2,8 @@
 //!
 //! A parser need not know them. [`Lines::diagnostic`](crate::diagnostic::Lines::diagnostic) names them for each mistake
 //! in a file, and [`with_hint`] for a mistake in a value that has no file.
+//!
+//! The list is written by hand, because `escape_debug` leaves typographic quotes and dashes as they are, and names no remedy.
 
 use std::fmt;
 

@@ -1,9 +1,13 @@
-//! From the bytes of a file to its text, whatever editor has saved it.
+//! From the bytes of a file to its text. Every file that users write is decoded here.
+//!
+//! A file is UTF-8, unless a byte order mark says that it is UTF-16. No encoding is guessed: `0xfc` is `ü` in Windows-1252 and
+//! `ь` in Windows-1251. No error quotes the file, which may hold a secret.
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use encoding_rs::UTF_8;
 use toml_parser::lexer::TokenKind;
 
 use crate::diagnostic::{Diagnostic, Lines, Problem};
@@ -13,15 +17,8 @@ use crate::name_text;
 #[derive(Debug, Clone, Default)]
 pub struct Source {
     text: String,
-    undecoded: Vec<Undecoded>,
-}
-
-/// A part of a file that is not UTF-8.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Undecoded {
-    /// The offset of its `U+FFFD` in the text.
-    at: usize,
-    first_byte: u8,
+    /// The name of the encoding, if some bytes are invalid in it.
+    violated_encoding: Option<&'static str>,
 }
 
 impl Source {
@@ -31,7 +28,7 @@ impl Source {
     /// Reads and [decodes](Self::decode) a file or pipe.
     ///
     /// # Errors
-    /// It cannot be read, or has more than `bytes_max` bytes.
+    /// It cannot be read, has more than `bytes_max` bytes, or is UTF-32 or UTF-16 without a byte order mark.
     pub fn read(path: &Path, bytes_max: u64) -> io::Result<Self> {
         let mut bytes = Vec::new();
         File::open(path)?.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)?;
@@ -40,27 +37,25 @@ impl Source {
             let message = format!("it has more than the limit of {bytes_max} bytes");
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
         }
-        Ok(Self::decode(&bytes))
+
+        let source = Self::decode(&bytes);
+        // In those encodings, an ASCII letter comes with zeros.
+        if source.text.chars().take(2).any(|char| char == '\0') {
+            let message =
+                "it has zero bytes, as in UTF-32, or in UTF-16 without a byte order mark; save it in UTF-8";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        Ok(source)
     }
 
-    /// Decodes UTF-8, UTF-16 or UTF-32, with or without a byte order mark. Lines can end with `\n`, `\r\n` or `\r`.
-    ///
-    /// Other encodings are not guessed: `0xfc` is `ü` in Windows-1252 and `ь` in Windows-1251.
+    /// Decodes UTF-8, or the UTF-16 that a byte order mark announces. Lines can end with `\n`, `\r\n` or `\r`.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Self {
-        let converted = from_wide_units(bytes);
-        let bytes = converted.as_ref().map_or(bytes, String::as_bytes);
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-
-        let mut source = Self::default();
-        for chunk in bytes.utf8_chunks() {
-            source.text.push_str(&chunk.valid().replace("\r\n", "\n").replace('\r', "\n"));
-            if let Some(&first_byte) = chunk.invalid().first() {
-                source.undecoded.push(Undecoded { at: source.text.len(), first_byte });
-                source.text.push(char::REPLACEMENT_CHARACTER);
-            }
+        let (text, encoding, has_errors) = UTF_8.decode(bytes);
+        Self {
+            text: text.replace("\r\n", "\n").replace('\r', "\n"),
+            violated_encoding: has_errors.then(|| encoding.name()),
         }
-        source
     }
 
     /// The text.
@@ -75,19 +70,26 @@ impl Source {
         self.text
     }
 
-    /// A problem for each key or value of this TOML text that has bytes that are not UTF-8. In a comment they do no harm.
+    /// The first line, from 1, with a part that could not be decoded.
+    #[must_use]
+    pub fn undecoded_line(&self) -> Option<usize> {
+        self.violated_encoding?;
+        self.text.lines().position(|line| line.contains(char::REPLACEMENT_CHARACTER)).map(|index| index + 1)
+    }
+
+    /// A problem for each key or value of this TOML text that could not be decoded. In a comment, such bytes do no harm.
     pub fn encoding_problems(&self) -> impl Iterator<Item = Problem> {
-        // Nearly every file is UTF-8, and then needs no lexing.
-        let text = if self.undecoded.is_empty() { "" } else { &self.text };
-        let tokens = toml_parser::Source::new(text).lex().filter(|token| token.kind() != TokenKind::Comment);
+        self.violated_encoding.into_iter().flat_map(move |encoding| {
+            let tokens = toml_parser::Source::new(&self.text).lex();
+            tokens.filter(|token| token.kind() != TokenKind::Comment).filter_map(move |token| {
+                let span = token.span();
+                let start = span.start()
+                    + self.text.get(span.start()..span.end())?.find(char::REPLACEMENT_CHARACTER)?;
 
-        tokens.filter_map(|token| {
-            let next = self.undecoded.partition_point(|part| part.at < token.span().start());
-            let part = self.undecoded.get(next).filter(|part| part.at < token.span().end())?;
-
-            let letter = part.at..part.at + char::REPLACEMENT_CHARACTER.len_utf8();
-            let problem = Problem::new(letter, format!("the byte 0x{:02x} is not UTF-8", part.first_byte));
-            Some(problem.help("save the file in UTF-8, the encoding of TOML"))
+                let letter = start..start + char::REPLACEMENT_CHARACTER.len_utf8();
+                let problem = Problem::new(letter, format!("this character is not {encoding}"));
+                Some(problem.help("save the file in UTF-8, the encoding of TOML"))
+            })
         })
     }
 
@@ -98,56 +100,55 @@ impl Source {
     }
 }
 
-/// The text of a file in UTF-16 or UTF-32, which begins with a byte order mark, or with an ASCII letter and its zeros.
-fn from_wide_units(bytes: &[u8]) -> Option<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (units, []) = bytes.as_chunks() else { return None };
-        char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect()
-    };
-    let utf32 = |unit: fn([u8; 4]) -> u32| {
-        let (units, []) = bytes.as_chunks() else { return None };
-        units.iter().copied().map(unit).map(char::from_u32).collect()
-    };
-
-    match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [1..0x80, 0, 0, 0, ..] => utf32(u32::from_le_bytes),
-        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, 1..0x80, ..] => utf32(u32::from_be_bytes),
-        [0xff, 0xfe, ..] | [1..0x80, 0, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..0x80, ..] => utf16(u16::from_be_bytes),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(bytes: &[u8]) -> io::Result<Source> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, bytes)?;
+        Source::read(file.path(), Source::BYTES_MAX)
+    }
+
+    fn utf16(text: &str) -> [Vec<u8>; 2] {
+        [u16::to_le_bytes, u16::to_be_bytes].map(|order| text.encode_utf16().flat_map(order).collect())
+    }
+
+    fn utf32(text: &str) -> [Vec<u8>; 2] {
+        [u32::to_le_bytes, u32::to_be_bytes]
+            .map(|order| text.chars().map(u32::from).flat_map(order).collect())
+    }
 
     #[test]
     fn a_file_has_the_same_text_however_it_was_saved() {
         let text = "about = \"Größe 🛶\"\nseed = 1\n";
         for end in ["\n", "\r\n", "\r"] {
-            for mark in ["", "\u{feff}"] {
-                let typed = format!("{mark}{}", text.replace('\n', end));
-                let saved: [Vec<u8>; 5] = [
-                    typed.clone().into_bytes(),
-                    typed.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-                    typed.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-                    typed.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(),
-                    typed.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(),
-                ];
-                for bytes in saved {
-                    let source = Source::decode(&bytes);
-                    assert_eq!((source.text(), &source.undecoded[..]), (text, &[][..]), "{bytes:?}");
-                }
+            let typed = text.replace('\n', end);
+            let marked = format!("\u{feff}{typed}");
+            for bytes in [utf16(&marked), [typed.into(), marked.into()]].concat() {
+                let source = read(&bytes).expect("it is text");
+                assert_eq!((source.text(), source.undecoded_line()), (text, None), "{bytes:?}");
             }
         }
     }
 
     #[test]
+    fn a_wide_encoding_that_is_not_read_is_named_and_the_file_is_not_quoted() {
+        for bytes in [utf16("secret"), utf32("secret"), utf32("\u{feff}secret")].concat() {
+            assert_eq!(
+                read(&bytes).expect_err("it is refused").to_string(),
+                "it has zero bytes, as in UTF-32, or in UTF-16 without a byte order mark; save it in UTF-8"
+            );
+        }
+    }
+
+    #[test]
     fn a_part_that_is_no_text_is_replaced_and_noted() {
-        let source = Source::decode(b"a\r\nb\xf6c");
-        assert_eq!(source.text(), "a\nb\u{fffd}c");
-        assert_eq!(source.undecoded, [Undecoded { at: 3, first_byte: 0xf6 }]);
+        for bytes in [&b"a\r\nb\xf6c"[..], b"\xff\xfea\0\n\0b\0\0\xd8c\0"] {
+            let source = Source::decode(bytes);
+            assert_eq!((source.text(), source.undecoded_line()), ("a\nb\u{fffd}c", Some(2)));
+        }
+        assert_eq!(Source::decode("\u{fffd}".as_bytes()).undecoded_line(), None);
     }
 
     #[test]
@@ -158,7 +159,7 @@ mod tests {
             found.map(|mistake| (mistake.place.expect("a place").line, mistake.message)).collect();
         assert_eq!(
             found,
-            [(2, "the byte 0xfc is not UTF-8".into()), (3, "the byte 0xf6 is not UTF-8".into())]
+            [(2, "this character is not UTF-8".into()), (3, "this character is not UTF-8".into())]
         );
     }
 

@@ -8,14 +8,13 @@ const ACL: &str = "# Büro\n[[grant]]\npeer = \"node/web\"\nverb = \"send\"\ntar
 const ASK_ACL: [&str; 5] = ["acl", "check", "certs/nodes/web", "send", "büro"];
 
 /// The text as editors save it without losing a letter.
-fn ways_to_save(text: &str) -> [Vec<u8>; 6] {
+fn ways_to_save(text: &str) -> [Vec<u8>; 5] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     [
         text.replace('\n', "\r").into_bytes(),
         windows.clone().into_bytes(),
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         // Only the comment is in another encoding.
         [&windows_1252("# Büro\n"), text.as_bytes()].concat(),
     ]
@@ -66,7 +65,7 @@ fn an_acl_has_the_same_meaning_however_it_was_saved() {
 #[test]
 fn a_name_in_another_encoding_is_refused_and_not_misread() {
     insta::assert_snapshot!(refusal(windows_1252(NODE)), @r#"
-    error: the byte 0xfc is not UTF-8
+    error: this character is not UTF-8
      --> a.toml:5:12
       |
     5 | global = "b�ro"
@@ -80,12 +79,18 @@ fn a_name_in_another_encoding_is_refused_and_not_misread() {
     let path = folder.write("acl.toml", windows_1252(ACL));
     let ended = folder.regatta(ASK_ACL);
     assert!(
-        ended.code == Some(65) && ended.text.contains("0xfc is not UTF-8\n --> acl.toml:5:12"),
+        ended.code == Some(65) && ended.text.contains("character is not UTF-8\n --> acl.toml:5:12"),
         "{ended:?}"
     );
 
     let error = regatta::cluster::read_acl(path).expect_err("a node refuses it too");
-    assert!(error.to_string().contains("line 5: the byte 0xfc is not UTF-8"), "{error}");
+    assert!(error.to_string().contains("line 5: this character is not UTF-8"), "{error}");
+}
+
+#[test]
+fn utf_16_without_a_byte_order_mark_is_refused_by_name() {
+    let text = refusal(Vec::from_iter(NODE.encode_utf16().flat_map(u16::to_le_bytes)));
+    assert!(text.contains("UTF-16 without a byte order mark; save it in UTF-8"), "{text}");
 }
 
 #[test]

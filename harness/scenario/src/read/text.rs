@@ -61,7 +61,7 @@ pub fn check(path: &Path, vocabulary: &Vocabulary) -> Result<Loaded, Diagnostics
 /// # Errors
 /// The file cannot be read.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    Ok(Decoded::decode(&std::fs::read(path)?).into_text())
+    Ok(Decoded::read(path, u64::MAX)?.into_text())
 }
 
 /// Reads the text of a scenario file. The stem of `file` names the scenario.

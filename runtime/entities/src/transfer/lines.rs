@@ -138,7 +138,7 @@ impl<R: BufRead> Reader<R> {
 pub(super) fn read_head(lines: &mut impl BufRead) -> Result<Head, TransferError> {
     let mut line = String::new();
     lines.read_line(&mut line)?;
-    match serde_json::from_str::<Head>(line.trim_start_matches('\u{feff}')) {
+    match serde_json::from_str::<Head>(regatta_text::Source::decode(line.as_bytes()).text()) {
         Ok(head) if head.format != FORMAT && !head.has_outbox() => refuse(format!(
             "the file has the format {:?}, and this release reads {FORMAT} and /2",
             head.format

@@ -222,6 +222,8 @@ fn left_out(line: &[u8]) -> Option<u64> {
 }
 
 /// A line without the byte order mark and the carriage return that a copy through Windows may have added.
+///
+/// The line is not decoded, because its hash covers its bytes.
 fn as_written(line: &[u8]) -> &[u8] {
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)

@@ -102,14 +102,18 @@ pub(super) struct PemFile {
 }
 
 impl PemFile {
-    /// Takes a file in any encoding and with any line ends. Files that were joined may have several byte order marks.
     pub(super) fn new(path: impl Into<PathBuf>, bytes: &[u8]) -> Self {
-        Self { path: path.into(), bytes: Source::decode(bytes).text().replace('\u{feff}', "").into_bytes() }
+        Self::of(path.into(), &Source::decode(bytes))
+    }
+
+    fn of(path: PathBuf, source: &Source) -> Self {
+        // Files that were joined may have several byte order marks.
+        Self { path, bytes: source.text().replace('\u{feff}', "").into_bytes() }
     }
 
     pub(super) fn read(path: PathBuf) -> Result<Self, IdentityError> {
-        let bytes = fs::read(&path).map_err(IdentityError::io(&path))?;
-        let file = Self::new(path, &bytes);
+        let source = Source::read(&path, u64::MAX).map_err(IdentityError::io(&path))?;
+        let file = Self::of(path, &source);
         Format::IDENTITY.check(&file.path, &file.text())?;
         Ok(file)
     }

@@ -101,15 +101,15 @@ impl Ledger {
     pub(super) fn check_format(dir: &Path) -> Result<(), IdentityError> {
         let path = dir.join(FILE);
         // `load` reports a file that cannot be read.
-        let Ok(bytes) = std::fs::read(&path) else { return Ok(()) };
-        Ok(Format::CA_DIRECTORY.check(&path, Source::decode(&bytes).text())?)
+        let Ok(source) = Source::read(&path, u64::MAX) else { return Ok(()) };
+        Ok(Format::CA_DIRECTORY.check(&path, source.text())?)
     }
 
     pub(super) fn load(dir: &Path) -> Result<Self, CaDirectoryError> {
         let path = dir.join(FILE);
-        let text = std::fs::read(&path).map_err(IdentityError::io(&path))?;
+        let source = Source::read(&path, u64::MAX).map_err(IdentityError::io(&path))?;
         let mut entries = Vec::new();
-        for (text, line) in Source::decode(&text).text().lines().map(str::trim).zip(1..) {
+        for (text, line) in source.text().lines().map(str::trim).zip(1..) {
             if !text.is_empty() && !text.starts_with('#') {
                 let damaged = || CaDirectoryError::Ledger { path: path.clone(), line };
                 entries.push(IssuedCertificate::parse(text).ok_or_else(damaged)?);

@@ -2,6 +2,8 @@
 //!
 //! Conditions have floats, and integers of 64 bits with a sign. A larger integer is an id, and would be another id as a float, so
 //! they see a text.
+//!
+//! serde_json alone would round such a number. Its feature `arbitrary_precision` would change that crate for the user's code too.
 
 use std::sync::Arc;
 

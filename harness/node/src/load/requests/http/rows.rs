@@ -1,11 +1,11 @@
 //! Reads a file of users or of data: CSV with a line of names, or JSON Lines.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use regatta_scenario::condition::value::{self, Value};
+use regatta_text::Source;
 use thiserror::Error;
 
 use super::csv::{self, Record};
@@ -15,7 +15,9 @@ use super::json;
 #[derive(Debug, Error)]
 pub(crate) enum RowsError {
     #[error("{0}; its path counts from the folder of the project")]
-    Unreadable(#[from] io::Error),
+    Missing(io::Error),
+    #[error(transparent)]
+    Unreadable(io::Error),
     #[error("it has more than {} MiB; use fewer rows", BYTES_MAX >> 20)]
     TooLarge,
     #[error("line {line} is neither UTF-8 nor UTF-16; save the file as \"CSV UTF-8\"")]
@@ -38,33 +40,23 @@ pub(crate) enum RowsError {
 
 /// The rows as maps, of which there is at least one. Each row has the `needed` columns.
 pub(super) fn read(path: &Path, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > BYTES_MAX { Err(RowsError::TooLarge) } else { parse(&bytes, needed) }
+    let source = Source::read(path, BYTES_MAX).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => RowsError::Missing(error),
+        io::ErrorKind::FileTooLarge => RowsError::TooLarge,
+        _ => RowsError::Unreadable(error),
+    })?;
+    parse(&source, needed)
 }
 
-fn parse(bytes: &[u8], needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
-    let text = decode(bytes)?;
-    let rows = if text.trim_start().starts_with(['{', '[']) {
-        of_json(&text, needed)
-    } else {
-        of_csv(&text, needed)
-    }?;
-    if rows.is_empty() { Err(RowsError::Empty) } else { Ok(rows) }
-}
-
-/// A file in a code page does not say which one, and a wrong guess would send other names than the user's.
-fn decode(bytes: &[u8]) -> Result<String, RowsError> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit)))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => Ok(utf16(rest, u16::from_le_bytes)),
-        [0xfe, 0xff, rest @ ..] => Ok(utf16(rest, u16::from_be_bytes)),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).map(str::to_owned).map_err(|error| {
-            RowsError::Encoding { line: rest[..error.valid_up_to()].split(|byte| *byte == b'\n').count() }
-        }),
+fn parse(source: &Source, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
+    if let Some(line) = source.undecoded_line() {
+        return Err(RowsError::Encoding { line });
     }
+
+    let text = source.text();
+    let rows =
+        if text.trim_start().starts_with(['{', '[']) { of_json(text, needed) } else { of_csv(text, needed) }?;
+    if rows.is_empty() { Err(RowsError::Empty) } else { Ok(rows) }
 }
 
 fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
@@ -81,7 +73,7 @@ fn of_json(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError>
 
 fn of_csv(text: &str, needed: &BTreeSet<&str>) -> Result<Vec<Value>, RowsError> {
     let is_header =
-        |names: &[&str]| needed.iter().all(|needed| names.iter().any(|name| column_name(name) == *needed));
+        |names: &[String]| needed.iter().all(|needed| names.iter().any(|name| column_name(name) == *needed));
     let mut records = csv::records(text, is_header)?.into_iter();
     let names: Vec<String> =
         records.next().ok_or(RowsError::Empty)?.fields.iter().map(|name| column_name(name)).collect();
@@ -124,7 +116,7 @@ mod tests {
     use super::*;
 
     fn column(bytes: &[u8]) -> Result<Vec<Value>, RowsError> {
-        let rows = parse(bytes, &["Full_Name"].into())?;
+        let rows = parse(&Source::decode(bytes), &["Full_Name"].into())?;
         Ok(rows.iter().map(|row| row.get("Full_Name").expect("it is needed").clone()).collect())
     }
 
@@ -137,6 +129,8 @@ mod tests {
             format!("\u{feff}Full Name,id,,\r\n{quoted},1,,\r\n007,2,,\r\n,3,,\r\n,,,\r\n").into(),
             format!("\"a,b,c\";Full Name\r1,5;{quoted}\r2\";007\r3;\"\"\r").into(),
             format!("Price, net, EUR;Full Name\n1,5;{quoted}\n2;007\n3;").into(),
+            format!("Price, net;\"Full Name\"\n1,5;{quoted}\n2;007\n3;").into(),
+            format!("Full Name;id\n{quoted};1\n007;2\n;3\n").replace('\n', "\r\n").into(),
             format!("sep=|\r\nid|Full Name\r\n1|{quoted}\r\n2|007\r\n3|").into(),
             unicode_text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             unicode_text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
@@ -153,6 +147,9 @@ mod tests {
     fn an_error_names_the_line_and_quotes_nothing() {
         for (file, message) in [
             (&b"Full Name\n\"a\nb\"\n\"secret\n"[..], "line 4 is never closed"),
+            (b"Full Name\n\n\na\n\n\"secret", "line 6 is never closed"),
+            (b"\"Full Name\nsecret", "line 1 is never closed"),
+            (b"sep=;\nFull Name\na;secret", "line 3 has more fields"),
             (b"Full Name\r\na,secret", "line 2 has more fields"),
             (b"Full Name\nsecret\xeb", "line 2 is neither UTF-8"),
             (b"ann,secret\nbob,secret", "exactly one column `Full_Name`"),

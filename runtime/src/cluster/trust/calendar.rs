@@ -27,10 +27,13 @@ pub(in crate::cluster) fn utc_of_seconds(seconds: i64) -> String {
     format!("{} {:02}:{:02}:{:02} UTC", time.date(), time.hour(), time.minute(), time.second())
 }
 
-/// The seconds since 1970 of a date and a time in UTC. `None` if there is no such moment.
+/// The seconds since 1970 of a date and a time in UTC. `None` if a field is out of its range.
+///
+/// A day up to 31 that its month lacks counts into the next month. `webpki` refuses such a date when it verifies the certificate.
 pub(super) fn seconds_at(year: i32, [month, day, hour, minute, second]: [u8; 5]) -> Option<i64> {
-    let date = Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
-    Some(date.with_hms(hour, minute, second).ok()?.assume_utc().unix_timestamp())
+    let first_day = Date::from_calendar_date(year, Month::try_from(month).ok()?, 1).ok()?;
+    let on_first_day = first_day.with_hms(hour, minute, second).ok()?.assume_utc().unix_timestamp();
+    (1..=31).contains(&day).then(|| on_first_day + i64::from(day - 1) * 86_400)
 }
 
 /// The last second that a certificate can name.

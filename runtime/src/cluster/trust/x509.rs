@@ -369,11 +369,6 @@ mod tests {
     }
 
     #[test]
-    fn a_day_that_its_month_lacks_is_refused() {
-        assert_eq!(time("230229000000Z"), None);
-    }
-
-    #[test]
     fn lengths_in_a_longer_form_than_needed_are_refused() {
         let read = |bytes: &[u8]| Der(bytes).only(OCTET_STRING).map(<[u8]>::len);
         assert_eq!(read(&[OCTET_STRING, 1, 7]), Ok(1));

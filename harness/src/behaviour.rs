@@ -3,8 +3,6 @@
 //! [`Behaviours`] lists the built-in behaviours, to which a crate adds its own. A behaviour is a function of
 //! an [`Inbox`] and the [`Setup`] of its process.
 
-#[doc(hidden)]
-pub use regatta_node::behaviour::compat::*;
 #[doc(inline)]
 pub use regatta_node::behaviour::{
     Behaviours, Client, ClientState, Failure, HARNESS_LABEL, Host, Inbox, LoadRequest, MainOutput, Outside,

@@ -115,7 +115,6 @@
 
 pub mod behaviour;
 pub mod cli;
-mod compat;
 mod explore;
 pub mod history;
 pub mod http;
@@ -126,8 +125,6 @@ pub mod shrink;
 mod suite;
 pub mod world;
 
-#[doc(hidden)]
-pub use compat::root::*;
 pub use regatta_linear as linear;
 pub use regatta_scenario as scenario;
 pub use regatta_scenario::{condition, diagnostic};
@@ -136,9 +133,6 @@ pub use suite::suite;
 /// The exit codes of a suite and of the command `regatta`.
 pub mod exit {
     pub use regatta_scenario::exit::*;
-
-    #[doc(hidden)]
-    pub use crate::compat::exit::*;
 }
 
 /// The Rust code of the README compiles, and its first example runs.

@@ -12,8 +12,6 @@ fn the_modules_of_a_crate_form_no_cycle() {
     for folder in ["src", "node/src", "os/src"] {
         let mut imports = imports(folder);
         assert!(imports.values().any(|used| !used.is_empty()), "no import was found in {folder}");
-        // Each module re-exports its earlier names from there.
-        imports.remove("compat");
 
         while let Some(lowest) = lowest(&imports) {
             imports.remove(&lowest);

@@ -20,6 +20,3 @@ pub use terminal::Terminal;
 pub use verbs::{EXIT_CODES, Verb, main, suite};
 
 pub use crate::report::output::Output;
-
-#[doc(hidden)]
-pub use crate::compat::cli::*;

@@ -7,6 +7,3 @@
 //! failed steps gets only a note instead.
 
 pub mod allocation;
-
-#[doc(hidden)]
-pub use crate::compat::load::*;

@@ -10,7 +10,6 @@ mod caller;
 mod client;
 mod client_state;
 mod common;
-pub mod compat;
 mod exit_recorder;
 mod exits;
 mod finder;

@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     }
     let mut trials = trials![
         a_suite_takes_the_arguments_that_libtest_takes,
-        a_verb_that_suites_no_longer_have_works_or_says_what_to_use,
+        a_verb_that_only_the_command_has_says_what_to_use,
         files_that_would_give_the_same_name_are_named_by_their_paths,
         long_scenarios_are_ignored_by_cargo_test_and_left_to_the_profiles_of_nextest,
         a_file_with_a_url_is_ignored_and_sends_nothing_even_among_the_ignored_tests,
@@ -367,9 +367,8 @@ fn a_suite_takes_the_arguments_that_libtest_takes() {
     assert!(project.suite("--no-such-flag", 2).contains("--no-such-flag"));
 }
 
-fn a_verb_that_suites_no_longer_have_works_or_says_what_to_use() {
+fn a_verb_that_only_the_command_has_says_what_to_use() {
     let project = Project::with(&[]);
-    assert_eq!(project.suite("regatta schema scenario", 0), project.suite("regatta check --schema", 0));
     assert!(project.suite("regatta gate", 64).contains("run `regatta gate` in the folder of the project"));
 }
 

@@ -129,7 +129,7 @@ impl BenchArgs {
 }
 
 /// Checks that figures from `machine` can be compared with a stored run.
-pub(super) fn check_machine(baseline: &Benchmark, machine: &Machine) -> Result<(), Error> {
+fn check_machine(baseline: &Benchmark, machine: &Machine) -> Result<(), Error> {
     let other = &baseline.origin.machine;
     if other.id == machine.id {
         return Ok(());

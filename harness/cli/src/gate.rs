@@ -111,7 +111,7 @@ impl GateArgs {
 }
 
 /// Runs the tiers of a gate, and shows their progress.
-pub(super) fn measure(
+fn measure(
     suite: &Suite,
     plan: &gate::Plan,
     time_limit: TimeLimit,
@@ -130,7 +130,7 @@ pub(super) fn measure(
 }
 
 /// Stores and shows the result of a gate, and returns its exit code.
-pub(super) fn report(
+fn report(
     gate: &GateResult,
     profile: Option<&Profile>,
     outputs: &Outputs,

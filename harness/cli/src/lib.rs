@@ -3,7 +3,7 @@
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
 //! `new` writes a service to start from, and `init` adds a scenario to an existing project. `node`, `attach` and `top` come from
-//! [`regatta_console`], and `secret`, `ca` and `acl` from [`regatta_ctl`]. `compat` keeps the command lines of earlier releases working.
+//! [`regatta_console`], and `secret`, `ca` and `acl` from [`regatta_ctl`].
 //!
 //! A benchmark or a build script can call the command without starting a program:
 //!
@@ -13,7 +13,6 @@
 //! ```
 
 mod bench;
-mod compat;
 mod completions;
 mod gate;
 mod hand_over;
@@ -31,8 +30,6 @@ use regatta_ctl::{AclArgs, CaArgs, SecretArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
 use regatta_perf::suite::{Choice, EXPLORE_PROFILE};
-
-use compat::{CommandLine, OldVerb};
 
 /// Test and measure clusters with scenario files, look into running ones, and manage their certificates.
 #[derive(Debug, Parser)]
@@ -80,21 +77,12 @@ enum Verb {
 
 /// Runs the command line `arguments`, whose first is the name of the program, and returns the exit code.
 pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
-    let line = CommandLine::new(arguments.into_iter().map(Into::into).collect());
-    let arguments = &line.arguments;
+    let arguments: &[OsString] = &Vec::from_iter(arguments.into_iter().map(Into::into));
     let mut behaviours = Behaviours::default();
     regatta_model::install(&mut behaviours);
     behaviours.is_of_command = true;
-    if line.has_old_verb() {
-        return regatta_harness::cli::main(arguments, &behaviours, "regatta", |verb: &OldVerb, terminal| {
-            verb.run(terminal).unwrap_or_else(|error| output::fail(&error, terminal))
-        });
-    }
 
     regatta_harness::cli::main(arguments, &behaviours, "regatta", |cli: &Cli, terminal| {
-        if let Some(warning) = line.warning {
-            writeln!(terminal.err, "warning: {warning}");
-        }
         let result = match &cli.verb {
             Verb::Suite(verb) => {
                 let choice = cli.choice_with(verb.profile_to_build());

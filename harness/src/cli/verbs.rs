@@ -95,18 +95,11 @@ pub fn suite(
     behaviours: &Behaviours,
     command: &str,
 ) -> u8 {
-    let mut arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-    // The verbs that suites of earlier releases had.
-    match (arguments.get(1).and_then(|verb| verb.to_str()), arguments.get(2)) {
-        (Some("schema"), Some(kind)) if kind == "scenario" => {
-            arguments.splice(1..3, ["check".into(), "--schema".into()]);
-        }
-        (Some(verb @ ("bench" | "gate" | "accept" | "compare" | "schema" | "history")), _) => {
-            let advice = format!("run `regatta {verb}` in the folder of the project");
-            writeln!(Output::standard(io::stderr()), "error: a suite has no verb `{verb}`; {advice}");
-            return exit::USAGE;
-        }
-        _ => {}
+    let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+    if let Some(verb @ ("bench" | "gate")) = arguments.get(1).and_then(|verb| verb.to_str()) {
+        let advice = format!("run `regatta {verb}` in the folder of the project");
+        writeln!(Output::standard(io::stderr()), "error: a suite has no verb `{verb}`; {advice}");
+        return exit::USAGE;
     }
 
     main(arguments, behaviours, command, |suite: &Suite, terminal| match &suite.verb {

@@ -79,7 +79,7 @@ fn json_of(folder: &Folder, file: &str) -> Value {
 
 #[track_caller]
 fn assert_has_schema(document: &Value, name: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schema/{name}.schema.json"));
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/schema/{name}.schema.json"));
     let schema = serde_json::from_slice(&fs::read(file).expect("a schema")).expect("JSON");
     jsonschema::validate(&schema, document).unwrap_or_else(|error| panic!("{name}: {error}"));
 }

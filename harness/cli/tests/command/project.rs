@@ -589,20 +589,6 @@ fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
 }
 
 #[test]
-fn the_verb_compare_builds_both_revisions_and_not_the_working_tree() {
-    let project = Project::with_regression();
-    project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 999;\n");
-    let compare = |a, b| compared(&mut project.regatta(&["compare", a, b, "--blocks", "1", "--json", "-"]));
-    assert_eq!(compare("HEAD~1", "HEAD"), [100.0, 130.0]);
-    assert_eq!(compare("HEAD", "HEAD~1"), [130.0, 100.0]);
-    ends(
-        &mut project.regatta(&["compare", "HEAD", "nothing"]),
-        64,
-        "`nothing` is neither a stored run nor a revision",
-    );
-}
-
-#[test]
 fn a_benchmark_measures_one_build_although_the_program_is_replaced() {
     let project = Project::new();
     let mut bench = project.regatta(&["bench", "--json", "-"]);

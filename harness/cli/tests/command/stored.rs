@@ -1,4 +1,4 @@
-//! Results that earlier and later releases stored, and the command lines of earlier releases.
+//! Results that earlier and later releases stored.
 //!
 //! `tests/data/released` has what each release really wrote.
 
@@ -378,7 +378,12 @@ fn a_gate_uses_the_accepted_values_and_the_self_test_of_each_release() {
         );
         assert!(json_of(&project.path().join("gate.json"))["self_test"]["identical"]["count"].is_u64());
 
-        ends(&project, "accept scenarios/exact", 0, "accepted in results/exact/scenarios/exact/path.json");
+        ends(
+            &project,
+            "gate --accept scenarios/exact",
+            0,
+            "accepted in results/exact/scenarios/exact/path.json",
+        );
         ends(&project, "gate scenarios/exact", 0, "gate: pass");
     }
 }
@@ -526,44 +531,14 @@ fn the_name_of_a_run_is_text_in_its_reports() {
 }
 
 #[test]
-fn the_verbs_of_d55e2d3_work_and_are_in_no_help_text() {
-    let project = project("d55e2d3");
-    ends(&project, "compare before results/runs/before --markdown c.md", 0, "Compared with before");
-    assert!(project.path().join("c.md").is_file());
-    ends(&project, "compare before HEAD", 64, "no stored run `HEAD`; stored runs: before");
-
-    assert_eq!(ends(&project, "schema scenario", 0, "{"), ends(&project, "check --schema", 0, "{"));
-    ends(&project, "schema --write schemas", 0, "schemas/self-test.schema.json");
-    for (kind, (_, document)) in ["run", "bench", "gate", "self-test"].iter().zip(documents(&project)) {
-        let schema = json_of(&project.path().join(format!("schemas/{kind}.schema.json")));
+fn the_documents_of_d55e2d3_are_read_into_the_published_schemas() {
+    let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/schema");
+    for (kind, (_, document)) in
+        ["run", "bench", "gate", "self-test"].iter().zip(documents(&project("d55e2d3")))
+    {
+        let schema = json_of(&schemas.join(format!("{kind}.schema.json")));
         jsonschema::validate(&schema, &document).unwrap_or_else(|error| panic!("{kind}: {error}"));
     }
-
-    let help = ends(&project, "--help", 0, "gate") + &ends(&project, "gate --help", 0, "--paired");
-    for old in ["accept", "compare", "schema", "history", "--scenario", "--equal", "--each", "--within"] {
-        assert!(!help.lines().any(|line| line.trim_start().starts_with(&format!("{old} "))), "{old}");
-    }
-}
-
-#[test]
-fn the_flags_of_d55e2d3_work_and_those_of_the_history_say_what_to_use() {
-    let project = project("d55e2d3");
-    project.write("a.toml", SHORT);
-    ends(
-        &project,
-        "gate --self-test --scenario a.toml --equal 1 --each x --within 1",
-        64,
-        "'x' for '--per-slowdown",
-    );
-
-    let instead = "`regatta bench --baseline NAME`";
-    for line in
-        ["history", "history --filter x --all-machines --json -", "gate --tiers history", "schema history"]
-    {
-        ends(&project, line, 64, instead);
-    }
-    ends(&project, "bench a.toml --rounds 1 --record", 0, instead);
-    ends(&project, "gate a.toml --tiers exact,history", 2, instead);
 }
 
 #[test]

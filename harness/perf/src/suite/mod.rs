@@ -69,11 +69,10 @@ pub struct Suite {
 
 /// Where the program of a suite comes from.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a command has at most two suites")]
 enum Source {
     /// It was built from the working tree.
     Target(Target),
-    /// It was built from this commit.
-    Commit(Target, String),
     /// It is the running command `regatta`.
     ThisProgram,
     /// The caller has named it.
@@ -171,21 +170,6 @@ impl Suite {
         })
     }
 
-    /// Builds the suite as it was at another revision. Scenarios are still read with the behaviours of this one.
-    ///
-    /// # Errors
-    /// There is no such revision, or it does not build.
-    pub fn at_revision(&self, revision: &str) -> Result<Self, Error> {
-        let target = self.target()?.ok_or_else(|| no_suite("--base"))?;
-        let Base { checkout, program, .. } =
-            target.at(revision, Some(&self.profile), &self.dependencies, self.program.stop())?;
-
-        let mut info = SuiteInfo::clone(&self.info);
-        info.machine.optimised |= self.profile == PROFILE;
-        let source = Source::Commit(target, checkout.commit.clone());
-        Ok(Self { program, info: Arc::new(info), source, ..self.clone() })
-    }
-
     /// This suite, with the nodes of benchmarks and of the tier `paired` in containers. `options` are those of `regatta run`
     /// that place them, and `machine` names their hosts.
     #[must_use]
@@ -209,7 +193,7 @@ impl Suite {
     /// Whether it is the suite of a project, and not the command `regatta`.
     #[must_use]
     pub const fn is_of_project(&self) -> bool {
-        matches!(self.source, Source::Target(_) | Source::Commit(..))
+        matches!(self.source, Source::Target(_))
     }
 
     /// Builds the base of a gate. Returns it with this suite, which is built again if it may be from other sources.
@@ -221,7 +205,7 @@ impl Suite {
         let stop = self.program.stop();
         let Some(target) = self.target()? else {
             let checkout = Arc::new(Checkout::temporary(revision, stop)?);
-            let program = self.program.with_files_of(&checkout, "the base")?;
+            let program = self.program.with_files_of(&checkout)?;
             let workspace = checkout.tree.clone();
             return Ok((
                 self.clone(),
@@ -231,13 +215,7 @@ impl Suite {
 
         progress(&format!("building {revision}"));
         let mut base = target.at(revision, Some(&self.profile), &self.dependencies, stop)?;
-        base.program = base.program.with_files_of(&base.checkout, "the base")?;
-        if let Source::Commit(_, commit) = &self.source {
-            let checkout =
-                Checkout::new(&target.package, commit, &target.gate_folder.join("head-files"), stop)?;
-            let program = self.program.with_files_of(&Arc::new(checkout), "the head")?;
-            return Ok((Self { program, ..self.clone() }, base));
-        }
+        base.program = base.program.with_files_of(&base.checkout)?;
         if !self.may_be_stale(&target, &base) {
             return Ok((self.clone(), base));
         }
@@ -261,7 +239,7 @@ impl Suite {
         match self.source {
             Source::Target(_) => is_suspect,
             Source::ThisProgram => is_suspect || !is_built_since(&target.build_folder, base),
-            Source::Commit(..) | Source::Given => false,
+            Source::Given => false,
         }
     }
 
@@ -276,7 +254,7 @@ impl Suite {
     /// What builds it at another revision; `None` if the project has nothing that does.
     fn target(&self) -> Result<Option<Target>, Error> {
         match &self.source {
-            Source::Target(target) | Source::Commit(target, _) => Ok(Some(target.clone())),
+            Source::Target(target) => Ok(Some(target.clone())),
             Source::ThisProgram | Source::Given => Target::command(),
         }
     }
@@ -284,15 +262,7 @@ impl Suite {
     /// Where the figures of this suite come from.
     #[must_use]
     pub fn origin(&self) -> Origin {
-        let mut origin = Origin {
-            program: self.program.id().to_owned(),
-            machine: self.info.machine.clone(),
-            ..Origin::now()
-        };
-        if let Source::Commit(_, commit) = &self.source {
-            origin.revision = commit.chars().take(12).collect();
-        }
-        origin
+        Origin { program: self.program.id().to_owned(), machine: self.info.machine.clone(), ..Origin::now() }
     }
 }
 

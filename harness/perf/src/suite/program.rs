@@ -35,8 +35,6 @@ pub struct Program {
 /// The files of a commit.
 #[derive(Debug, Clone)]
 struct Files {
-    /// What messages call the side of a gate that has them.
-    side: &'static str,
     project: PathBuf,
     /// The counterpart of the current folder.
     here: PathBuf,
@@ -95,28 +93,26 @@ impl Program {
     }
 
     /// The same program, for which `{{project}}` and relative paths lead to the files of a commit.
-    pub(super) fn with_files_of(&self, checkout: &Arc<Checkout>, side: &'static str) -> Result<Self, Error> {
+    pub(super) fn with_files_of(&self, checkout: &Arc<Checkout>) -> Result<Self, Error> {
         let project = checkout.project()?;
         let here = checkout.counterpart(Path::new(".")).unwrap_or_else(|| project.clone());
         // The current folder may be newer than the commit.
         fs::create_dir_all(&here)?;
-        Ok(Self { files: Some(Files { side, project, here, _checkout: checkout.clone() }), ..self.clone() })
+        Ok(Self { files: Some(Files { project, here, _checkout: checkout.clone() }), ..self.clone() })
     }
 
-    /// Words such as ` in the base` for messages; empty in the user's working tree.
-    pub(crate) fn place(&self) -> String {
-        self.files.as_ref().map(|files| format!(" in {}", files.side)).unwrap_or_default()
+    /// The words ` in the base` for messages; empty in the user's working tree.
+    pub(crate) const fn place(&self) -> &'static str {
+        if self.files.is_some() { " in the base" } else { "" }
     }
 
     /// Adds to the error of a trial with which files it has run.
     pub(crate) fn locate(&self, mut error: TrialError) -> TrialError {
         if let TrialError::Failed { detail, .. } | TrialError::NoResults { detail, .. } = &mut error {
-            *detail += &match &self.files {
-                Some(files) => format!(
-                    " (in {}, which has only the files of its commit and what a process's `build` makes of them)",
-                    files.side
-                ),
-                None => " (in the working tree)".to_owned(),
+            *detail += if self.files.is_some() {
+                " (in the base, which has only the files of its commit and what a process's `build` makes of them)"
+            } else {
+                " (in the working tree)"
             };
         }
         error

@@ -77,9 +77,8 @@ fn a_step_does_not_wait_for_a_condition_that_is_too_costly() {
 }
 
 #[test]
-fn older_fields_functions_and_literals_hold_in_a_run() {
+fn functions_and_literals_hold_in_a_run() {
     let conditions = [
-        "nodes[0].links == ['n2'] && nodes[0].links_down == 0",
         "nodes[0].name.matches('^n') && max(1, 2) == 2 && min(1, 2) == 1",
         "uint(1) == 1u && type(1) == type(2) && dyn(1) == 1",
         r"0x10 == 16 && r'a' == 'a' && b'a' == bytes('a') && '\\u00e9' == 'é' // it's a comment",

@@ -1,4 +1,4 @@
-//! The limits of a scenario file, and the words of earlier releases.
+//! The limits of a scenario file.
 
 use std::path::Path;
 use std::process::Command;
@@ -31,46 +31,19 @@ fn assert_passes(more: &str) {
     assert_eq!(ended.code, Some(0), "{}", ended.text);
 }
 
-/// Every old key and word outside of conditions that an editor accepts.
-const OLD_WORDS: &str = r#"
-[trust]
-member = { ca = "main", role = "member" }
-[network]
-links = [{ from = "n1", to = "n2", latency = "1ms" }]
-[[node]]
-name = "x"
-connect = "nobody"
-[[step]]
-await = "nodes[2].members == ['x']"
-for = "1s"
-[[step]]
-connect = { from = "x", to = "n1", expect = "linked" }
-[[step]]
-await = "nodes[2].members.size() == 3"
-"#;
-
 #[test]
-fn a_file_with_old_words_runs() {
-    assert_passes(OLD_WORDS);
-}
-
-#[test]
-fn editors_accept_old_words_and_ordinary_units() {
+fn editors_accept_ordinary_units() {
     let units = "[[step]]\nfault = { loss = '5%', hold = '1h30m' }\n\
                  [[step]]\nfault = { clock = 'n1', offset = '-2min', drift = '-1%' }\n\
                  [[step]]\nsend = { from = 'n1', to = 'e', payload = '64KB' }\n\
                  [[step]]\nfault = { bandwidth = '10 Mbps' }\n";
     let schema = jsonschema::validator_for(&regatta_scenario::schema()).expect("the schema is one");
 
-    for more in [OLD_WORDS, units] {
-        let ended = regatta(&["check"], more);
-        assert_eq!(ended.code, Some(0), "{}", ended.text);
+    let ended = regatta(&["check"], units);
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
 
-        let file: toml::Table = toml::from_str(&format!("format = 1\n{PAIR}{more}")).expect("valid TOML");
-        schema
-            .validate(&serde_json::to_value(file).expect("JSON can hold it"))
-            .expect("the schema accepts it");
-    }
+    let file: toml::Table = toml::from_str(&format!("format = 1\n{PAIR}{units}")).expect("valid TOML");
+    schema.validate(&serde_json::to_value(file).expect("JSON can hold it")).expect("the schema accepts it");
 }
 
 #[test]

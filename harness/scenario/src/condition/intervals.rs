@@ -5,7 +5,7 @@
 
 use thiserror::Error;
 
-use super::{Condition, Observation, Value, variables};
+use super::{Condition, Observation, Value};
 use crate::document::{MARGINS, interval_ends};
 
 /// The steps along one interval.
@@ -63,7 +63,7 @@ impl Condition {
     /// The estimated figures that the condition may read.
     fn estimated<'a>(&self, observation: &'a Observation) -> Vec<Estimated<'a>> {
         let Some(Value::Map(loads)) = observation.variable("loads") else { return Vec::new() };
-        let is_read = |figure| self.words().any(|word| variables::successor(word).unwrap_or(word) == figure);
+        let is_read = |figure| self.words().any(|word| word == figure);
 
         let mut estimated = Vec::new();
         for (load, figures) in loads.iter() {

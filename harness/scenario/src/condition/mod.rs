@@ -151,8 +151,8 @@ impl Condition {
     }
 
     fn compiled(source: &str, declared: Declared<'_>, wanted: Wanted) -> Result<Compiled, Problem> {
-        let mut expression = parse::parse(source)?;
-        let flaws = check::check(source, &mut expression, declared, wanted);
+        let expression = parse::parse(source)?;
+        let flaws = check::check(source, &expression, declared, wanted);
         Ok(Compiled { condition: Self { source: source.into(), expression: Arc::new(expression) }, flaws })
     }
 

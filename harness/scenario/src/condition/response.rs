@@ -58,10 +58,10 @@ impl ResponseVariable {
 impl Condition {
     /// Compiles an expression whose only variables are the [`ResponseVariable`]s.
     pub(crate) fn of_response(source: &str, wanted: Wanted, has_row: bool) -> Result<Self, Vec<Problem>> {
-        let mut expression = parse::parse(source).map_err(|mistake| vec![mistake])?;
+        let expression = parse::parse(source).map_err(|mistake| vec![mistake])?;
         let variables = ResponseVariable::ALL.iter().filter(|it| has_row || **it != ResponseVariable::Row);
         let variables = variables.map(|it| (it.name().to_owned(), it.shape()));
-        let flaws = check::check_with(source, &mut expression, variables.collect(), wanted);
+        let flaws = check::check_with(source, &expression, variables.collect(), wanted);
         if flaws.is_empty() {
             Ok(Self { source: source.into(), expression: expression.into() })
         } else {

@@ -50,17 +50,6 @@ pub(super) fn shape(name: &str) -> Option<&'static Shape> {
     VARIABLES.iter().find(|(variable, _)| *variable == name).map(|(_, shape)| shape)
 }
 
-/// The field that an older name stands for. Suggestions and the reference do not have these names.
-pub(super) fn successor(field: &str) -> Option<&'static str> {
-    match field {
-        "links" => Some("connections"),
-        "links_down" => Some("connections_down"),
-        "times_sealed_udp" => Some("normalized_rate"),
-        "times_sealed_udp_margin" => Some("normalized_rate_margin"),
-        _ => None,
-    }
-}
-
 fn node() -> Shape {
     let texts = || Shape::list(Shape::TEXT);
     let process = record("a process", [("label", Shape::TEXT), ("names", texts())], &["mailbox"]);

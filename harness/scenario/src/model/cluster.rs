@@ -18,8 +18,6 @@ pub enum Trust {
     Issued {
         /// The authority's name; nodes trust only their own authority.
         ca: String,
-        /// The role in the certificate: `member` or none, which mean the same.
-        role: Option<String>,
         /// How long the certificate is valid from its issue; the runtime's default if absent.
         valid_for: Option<Duration>,
         /// The name that the node announces, if it is not the one in its certificate.

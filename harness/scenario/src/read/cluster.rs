@@ -24,7 +24,6 @@ const CREDENTIALS: &[Choice<Trust>] = &[
     Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
         Trust::Issued {
             ca: f.text(key, "main").required(),
-            role: role(f),
             valid_for: f.duration("valid_for").optional(),
             claims: f.text("claims", "n1").optional(),
         }
@@ -36,32 +35,12 @@ const CREDENTIALS: &[Choice<Trust>] = &[
 
 /// The entries of `[trust]`, and `member`, which is always there.
 pub(super) fn trust(f: &Fields<'_>) -> BTreeMap<String, Trust> {
-    let member =
-        Trust::Issued { ca: "main".into(), role: Some("member".into()), valid_for: None, claims: None };
+    let member = Trust::Issued { ca: "main".into(), valid_for: None, claims: None };
     let mut all = BTreeMap::from([("member".to_owned(), member)]);
     all.extend(
         f.entries("trust", "How nodes prove who they are.", |f| f.one_of("credential", CREDENTIALS).1),
     );
     all
-}
-
-/// The role in a certificate. Every node is a member, so the key is not documented and can only say that.
-fn role(f: &Fields<'_>) -> Option<String> {
-    let role = &f.hidden("role")?.text()?.text;
-    if role != "member" {
-        // Messages call the entry by its name in backquotes.
-        let name = f.what.get(1..f.what.len() - 1).unwrap_or_default();
-        if f.context.names.used_trusts.contains(name) {
-            let message =
-                format!("a node cannot have the role `{role}`: every node is a member of its cluster");
-            let help = "remove `role`; a node's `acl` limits what its peers may do, and an `attach` step with `run` \
-                        acts as an operator";
-            f.report("role", message, help);
-        } else {
-            f.ignores("role", "no node has this trust, and a node can only be a member");
-        }
-    }
-    Some(role.clone())
 }
 
 /// The nodes of a `[[node]]` table.

@@ -22,8 +22,6 @@ pub(super) struct Names {
     pub(super) with_programs: BTreeSet<String>,
     /// Entries of `[trust]`.
     pub(super) trusts: BTreeSet<String>,
-    /// Those that a node uses.
-    pub(super) used_trusts: BTreeSet<String>,
     /// Labels of processes.
     pub(super) labels: BTreeSet<String>,
     /// Global names that a process of the file takes.
@@ -99,7 +97,6 @@ impl Names {
     }
 
     fn nodes_of(&mut self, table: &Table, problems: &Problems) {
-        self.used_trusts.insert(table.text("trust").unwrap_or("member").to_owned());
         let Some(group) = table.text("name") else { return };
         let count = table.integer("count").map(|count| count.min(GROUP_NODES_MAX));
         for index in 0..count.unwrap_or(1) {

@@ -60,8 +60,6 @@ pub(super) struct Fields<'a> {
     /// Whether only the description is wanted: the table is empty then.
     pub(super) describing: bool,
     pub(super) description: RefCell<Description>,
-    /// Keys that are taken, but not described.
-    hidden: RefCell<Vec<&'static str>>,
     /// Choices of which the table has none.
     pub(super) missing_choices: RefCell<Vec<Problem>>,
     /// For keys that belong to an alternative that was not chosen.
@@ -193,7 +191,6 @@ impl<'a> Fields<'a> {
             mistakes_before: context.problems.count(),
             describing: false,
             description: RefCell::default(),
-            hidden: RefCell::default(),
             missing_choices: RefCell::default(),
             misplaced: RefCell::default(),
         }
@@ -256,12 +253,6 @@ impl<'a> Fields<'a> {
         let node = self.table.list(key).get(index);
         let table = node.and_then(Node::as_table).unwrap_or(self.table);
         Self::new(self.context, table, node.map_or(0..0, |node| node.span.clone()), self.what)
-    }
-
-    /// Takes a key that neither suggestions nor the schema name. Returns its value.
-    pub(super) fn hidden(&self, key: &'static str) -> Option<Given<'a>> {
-        self.hidden.borrow_mut().push(key);
-        self.table.get(key).map(|entry| Given { context: self.context, key, example: "", node: &entry.node })
     }
 
     /// Notes what a world must be able to do.
@@ -405,7 +396,7 @@ impl<'a> Fields<'a> {
         let description = self.description.borrow();
         let known = || description.keys.iter().map(|key| key.name);
         for Entry { key, key_span, .. } in self.table.entries.iter().take_while(|_| self.context.goes_on()) {
-            if known().any(|name| name == key) || self.hidden.borrow().contains(&key.as_str()) {
+            if known().any(|name| name == key) {
                 continue;
             }
             if let Some(message) = self.misplaced.borrow().iter().find_map(|message| message(key)) {

@@ -1,6 +1,6 @@
 //! Files whose every key is right: old words, keys without effect, checks that cannot fail, and totals.
 
-use super::{Loaded, check, load_stored, load_str, schema};
+use super::{Loaded, check, load_stored, load_str};
 use crate::model::{Action, Effect, FaultKind, NodeFault};
 use crate::{Scenario, Vocabulary};
 
@@ -69,54 +69,6 @@ fn nemesis(keys: &str) -> String {
 }
 
 #[test]
-fn old_words_mean_what_their_successors_mean() {
-    let file = |words: [&str; 5]| {
-        let [paths, none, connected, figure, exact] = words;
-        right(&format!(
-            "[network]\n{paths} = [{{ from = 'n1', to = 'n2', latency = '1ms' }}]\n\
-             [[node]]\nname = 'x'\nconnect = '{none}'\n[[node]]\nname = 'y'\nconnect = ['{none}']\n\
-             [[step]]\nconnect = {{ from = 'n1', to = 'x', expect = '{connected}' }}\n\
-             [[step]]\nconnect = [{{ from = 'n1', to = 'y', expect = '{connected}' }}]\n{}",
-            gate("search", figure, &format!("paired = {{ max_decrease = '5%' }}\n{exact}"))
-        ))
-    };
-    let old = file(["links", "nobody", "linked", "times_sealed_udp", "exact = false"]);
-    let new = file(["paths", "none", "connected", "normalized_rate", ""]);
-
-    assert_eq!(old.network.paths.len(), 1);
-    assert_eq!(
-        (old.network, old.nodes, old.steps, old.gates),
-        (new.network, new.nodes, new.steps, new.gates)
-    );
-}
-
-#[test]
-fn a_node_that_is_called_nobody_is_dialled() {
-    let scenario = right("[[node]]\nname = 'nobody'\n[[node]]\nname = 'x'\nconnect = 'nobody'\n");
-    assert_eq!(scenario.nodes[4].connect, crate::model::Connect::To(vec!["nobody".to_owned()]));
-}
-
-#[test]
-fn old_words_are_neither_suggested_nor_offered_by_editors() {
-    let misspelt = "[network]\nlinkz = []\n[trust]\nt = { ca = 'c', rol = 'member' }\n\
-                    [[step]]\nconnect = { from = 'n1', to = 'n2', expect = 'linkd' }\n";
-    let mistakes =
-        load_str("f.toml", &format!("{CLUSTER}{misspelt}"), &Vocabulary::default()).expect_err("misspelt");
-    let helps: Vec<_> = mistakes.iter().filter_map(|it| it.help.as_deref()).collect();
-    assert_eq!(
-        helps,
-        [
-            "known keys: default, paths",
-            "known keys: ca, shared, valid_for, claims",
-            "known values: connected, refused"
-        ]
-    );
-
-    let schema = schema().to_string();
-    assert!(["\"links\"", "\"role\"", "\"linked\""].iter().all(|word| !schema.contains(word)));
-}
-
-#[test]
 fn a_later_format_is_refused_by_its_number_before_anything_else() {
     let messages = |text: &str| {
         let mistakes = load_str("f.toml", text, &Vocabulary::default()).err();
@@ -129,19 +81,6 @@ fn a_later_format_is_refused_by_its_number_before_anything_else() {
     );
     for wrong in ["0", "'1'", "1.0"] {
         assert_eq!(messages(&format!("format = {wrong}\n{CLUSTER}")), ["`format` is a whole number from 1"]);
-    }
-}
-
-#[test]
-fn a_node_can_only_have_the_role_of_a_member() {
-    right("[trust]\nmember = { ca = 'main', role = 'member' }\n");
-
-    let refusal = "a node cannot have the role `operator`: every node is a member of its cluster";
-    for used in [
-        "member = { ca = 'c', role = 'operator' }",
-        "op = { ca = 'c', role = 'operator' }\n[[node]]\nname = 'x'\ntrust = 'op'",
-    ] {
-        assert_eq!(read(&format!("[trust]\n{used}\n")).map(drop), Err(vec![refusal.to_owned()]));
     }
 }
 
@@ -366,7 +305,6 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
             "[[expect]]\nid = 'x'\nfinally = 'nodes.size() == 3'\nsince = 'a'\n".to_owned(),
             "`since` has no effect",
         ),
-        ("[trust]\nunused = { ca = 'c', role = 'operator' }\n".to_owned(), "`role` has no effect"),
         ("[network]\npaths = { from = 'n1', to = 'n1', loss = 0.5 }\n".to_owned(), "this path has no effect"),
         (
             "[[node]]\nname = 'slow'\nlimits = { lease = '6s' }\n".to_owned(),

@@ -5,7 +5,6 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::compat;
 use super::fields::describe;
 use super::file::{self, Source};
 use super::names;
@@ -27,7 +26,6 @@ pub fn schema() -> Json {
     schema["title"] = json!("A scenario of Regatta");
     schema["description"] = json!("docs/SCENARIOS.md is the reference.");
     schema["$defs"] = definitions.into();
-    compat::accept_in(&mut schema);
     schema
 }
 

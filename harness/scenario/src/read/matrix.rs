@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::compat;
 use super::declared::SUGGESTED_MAX;
 use super::limits::{CELLS_MAX, WRITTEN_OUT_BYTES_MAX};
 use crate::diagnostic::{Problem, suggestion};
@@ -124,7 +123,7 @@ pub(crate) fn tree(scenario: &Scenario) -> Table {
     substitute(&parse(&scenario.source, &problems), &scenario.cell, &problems)
 }
 
-/// The document with the values of `cell` put in; the matrix itself is left out, and old words are replaced.
+/// The document with the values of `cell` put in; the matrix itself is left out.
 pub(super) fn substitute(document: &Table, cell: &Cell, problems: &Problems) -> Table {
     let entries = document.entries.iter().filter(|entry| entry.key != "matrix");
     let mut table = Table { entries: entries.cloned().collect() };
@@ -139,7 +138,6 @@ pub(super) fn substitute(document: &Table, cell: &Cell, problems: &Problems) -> 
         }
     };
     table.entries.iter_mut().for_each(|entry| entry.node.each_plain(&mut put_in));
-    compat::upgrade(&mut table);
     table
 }
 

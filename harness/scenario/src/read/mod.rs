@@ -9,7 +9,7 @@
 //!
 //! | Files | Job |
 //! |---|---|
-//! | `limits`, `schema`, `compat` | the limits of a file, pieces of the JSON schema, words of earlier releases |
+//! | `limits`, `schema` | the limits of a file, pieces of the JSON schema |
 //! | `declared`, `matrix`, `size` | the names that a file declares; its cells; how large they are, written out |
 //! | `group_sizes` | the smallest and the largest groups that `vary` allows |
 //! | `fields` | reads one table |
@@ -24,7 +24,6 @@ mod behaviour;
 mod choice;
 mod cluster;
 mod command_fault;
-mod compat;
 pub(crate) mod declared;
 mod discover;
 mod expect;

@@ -81,7 +81,7 @@ fn what_cannot_reach_a_program_is_refused_for_it_and_not_for_a_behaviour() {
         "barrier = true",
         "load = 'l'\n[[load]]\nid = 'l'\nfrom = 'user'\nto = 'it'\nmodel = 'closed'\nin_flight = 1",
         "await = 'received.it.gaps == 0'",
-        "await = 'nodes.all(n, n.links_down == 0)'",
+        "await = 'nodes.all(n, n.connections_down == 0)'",
         "await = 'nodes[0].processes.all(p, p.mailbox == 0)'",
         "await = 'nodes[0].nodes_down == 0'\n[[process]]\non = 'user'\nbehaviour = 'echo'",
         "sleep = '1s'\n[[expect]]\nid = 'e'\nnever = 'nodes.exists(n, n[\"statuses\"].size() > 0)'",

@@ -185,8 +185,6 @@ const OF_THE_PAST: &[&str] = &[
     "statuses",
     "nodes_down",
     "connections_down",
-    // The older name of `connections_down`.
-    "links_down",
     "handshakes_refused",
     "requests_denied",
     "messages_dropped",

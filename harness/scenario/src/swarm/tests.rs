@@ -75,12 +75,9 @@ fn checkers_and_states_that_return_are_judged_and_the_rest_only_if_the_file_says
 }
 
 #[test]
-fn a_counter_need_not_return_under_either_of_its_names() {
-    for counter in ["connections_down", "links_down"] {
-        let swarm =
-            swarm(&format!("expect = [{{ id = 'none', finally = 'nodes.all(n, n.{counter} == 0)' }}]"));
-        assert!(own_ids(&swarm).is_empty(), "{counter}");
-    }
+fn a_counter_need_not_return() {
+    let swarm = swarm("expect = [{ id = 'none', finally = 'nodes.all(n, n.connections_down == 0)' }]");
+    assert!(own_ids(&swarm).is_empty());
 }
 
 #[test]

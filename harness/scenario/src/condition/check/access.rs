@@ -3,22 +3,22 @@
 //! `has` on a field that always exists is a flaw, except as a guard before `&&`, `||` or `?`.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::{Check, Part};
 use crate::condition::datum::Datum;
 use crate::condition::expression::{Expression, Field, Kind};
-use crate::condition::shape::{Record, Shape, Texts};
-use crate::condition::variables::successor;
+use crate::condition::shape::{Shape, Texts};
 use crate::diagnostic::suggestion;
 
 impl Check<'_> {
-    /// The shape of `operand.name`. An older `name` becomes its successor.
-    pub(super) fn member(&mut self, operand: &Part, name: &mut Arc<str>, span: &Range<usize>) -> Shape {
+    /// The shape of `operand.name`.
+    pub(super) fn member(&mut self, operand: &Part, name: &str, span: &Range<usize>) -> Shape {
         let found = operand.shape.alternatives().iter().filter_map(|shape| match shape {
             Shape::Any => Some(Shape::Any),
             Shape::Map(_, value) | Shape::MixedMap(value) => Some(Shape::clone(value)),
-            Shape::Record(record) => field(record, name),
+            Shape::Record(record) => {
+                record.fields.iter().find(|(known, _)| *known == name).map(|(_, shape)| shape.clone())
+            }
             _ => None,
         });
         let found = Shape::any_of(found);
@@ -37,7 +37,7 @@ impl Check<'_> {
             (Shape::Record(record), None) => {
                 suggestion(name, record.fields.iter().map(|(name, _)| *name), "fields")
             }
-            (Shape::List(_), None) if matches!(&**name, "size" | "length") => {
+            (Shape::List(_), None) if matches!(name, "size" | "length") => {
                 format!("did you mean `{}.size()`?", self.text(operand))
             }
             (Shape::List(_), None) => {
@@ -49,10 +49,10 @@ impl Check<'_> {
     }
 
     /// The shape of `operand[key]`.
-    pub(super) fn index(&mut self, operand: &mut Expression, key: &mut Expression) -> Shape {
+    pub(super) fn index(&mut self, operand: &Expression, key: &Expression) -> Shape {
         let operand = self.part(operand);
         if let (Shape::Record(_) | Shape::Map(..), Kind::Literal(Datum::Text(name))) =
-            (&operand.shape, &mut key.kind)
+            (&operand.shape, &key.kind)
         {
             return self.member(&operand, name, &inside_quotes(self.source, &key.span));
         }
@@ -81,10 +81,10 @@ impl Check<'_> {
     }
 
     /// `has(operand.field)`, where its result counts.
-    pub(super) fn has(&mut self, span: &Range<usize>, operand: &mut Expression, field: &mut Field) -> Shape {
+    pub(super) fn has(&mut self, span: &Range<usize>, operand: &Expression, field: &Field) -> Shape {
         let operand = self.part(operand);
         let flaws = self.flaws.len();
-        let value = self.member(&operand, &mut field.name, &field.span);
+        let value = self.member(&operand, &field.name, &field.span);
         if let Shape::Record(record) = &operand.shape
             && self.flaws.len() == flaws
         {
@@ -106,26 +106,16 @@ impl Check<'_> {
 
     /// Checks a part that must be true or false, and decides whether a later one is looked at. There, a `has` that is
     /// always true does no harm.
-    pub(super) fn guard(&mut self, expression: &mut Expression, role: &str) {
-        match &mut expression.kind {
+    pub(super) fn guard(&mut self, expression: &Expression, role: &str) {
+        match &expression.kind {
             Kind::Has(operand, field) => {
                 let operand = self.part(operand);
-                self.member(&operand, &mut field.name, &field.span);
+                self.member(&operand, &field.name, &field.span);
             }
             Kind::Not(operand) if matches!(operand.kind, Kind::Has(..)) => self.guard(operand, role),
             _ => _ = self.boolean(expression, role),
         }
     }
-}
-
-/// The shape of a field. An older `name` becomes its successor.
-fn field(record: &Record, name: &mut Arc<str>) -> Option<Shape> {
-    let wanted = successor(name).unwrap_or(name);
-    let (known, shape) = record.fields.iter().find(|(known, _)| *known == wanted)?;
-    if *known != &**name {
-        *name = Arc::from(*known);
-    }
-    Some(shape.clone())
 }
 
 /// The place of a literal text without its quotes, if they are plain ones.

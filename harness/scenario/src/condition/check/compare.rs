@@ -62,15 +62,10 @@ impl Check<'_> {
     }
 
     /// `left in right`.
-    pub(super) fn membership(
-        &mut self,
-        span: &Range<usize>,
-        left: &mut Expression,
-        right: &mut Expression,
-    ) -> Shape {
+    pub(super) fn membership(&mut self, span: &Range<usize>, left: &Expression, right: &Expression) -> Shape {
         let left = self.part(left);
         // In a list that is written out, each element must be a possible value.
-        if let Kind::List(elements) = &mut right.kind {
+        if let Kind::List(elements) = &right.kind {
             for element in elements {
                 let element = self.part(element);
                 let advice = |check: &Self| check.advice(&left, &element);

@@ -36,10 +36,10 @@ pub(crate) enum Wanted {
     Value,
 }
 
-/// The flaws of `expression`, at most [`FLAWS_MAX`]. Replaces older names of fields in it by their successors.
+/// The flaws of `expression`, at most [`FLAWS_MAX`].
 pub(super) fn check(
     source: &str,
-    expression: &mut Expression,
+    expression: &Expression,
     declared: Declared<'_>,
     wanted: Wanted,
 ) -> Vec<Problem> {
@@ -50,7 +50,7 @@ pub(super) fn check(
 /// The same for an expression that has these variables instead of the cluster's.
 pub(super) fn check_with(
     source: &str,
-    expression: &mut Expression,
+    expression: &Expression,
     scope: Vec<(String, Shape)>,
     wanted: Wanted,
 ) -> Vec<Problem> {
@@ -79,7 +79,7 @@ struct Check<'a> {
 }
 
 impl Check<'_> {
-    fn whole(mut self, expression: &mut Expression, wanted: Wanted) -> Vec<Problem> {
+    fn whole(mut self, expression: &Expression, wanted: Wanted) -> Vec<Problem> {
         let whole = self.part(expression);
         if wanted == Wanted::Condition && self.flaws.is_empty() && !is_boolean(&whole.shape) {
             let message =
@@ -112,12 +112,12 @@ impl Check<'_> {
         if part.is_operation { format!("({text})") } else { text }
     }
 
-    fn part(&mut self, expression: &mut Expression) -> Part {
+    fn part(&mut self, expression: &Expression) -> Part {
         let is_operation = matches!(expression.kind, Kind::Binary(..) | Kind::Conditional(..));
-        let (shape, is_entry) = match &mut expression.kind {
+        let (shape, is_entry) = match &expression.kind {
             Kind::Field(operand, field) => {
                 let operand = self.part(operand);
-                let shape = self.member(&operand, &mut field.name, &field.span);
+                let shape = self.member(&operand, &field.name, &field.span);
                 (shape.without_literals(), matches!(operand.shape, Shape::Map(..) | Shape::MixedMap(_)))
             }
             Kind::Index(operand, key) => (self.index(operand, key).without_literals(), true),
@@ -126,16 +126,16 @@ impl Check<'_> {
         Part { shape, span: expression.span.clone(), is_operation, is_entry }
     }
 
-    fn shape(&mut self, expression: &mut Expression) -> Shape {
+    fn shape(&mut self, expression: &Expression) -> Shape {
         let span = &expression.span;
-        match &mut expression.kind {
+        match &expression.kind {
             Kind::Literal(value) => literal(value, span),
             Kind::Variable(name) => self.variable(span, name),
             Kind::List(elements) => Shape::list(
-                Shape::any_of(elements.iter_mut().map(|element| self.shape(element))).unwrap_or(Shape::Any),
+                Shape::any_of(elements.iter().map(|element| self.shape(element))).unwrap_or(Shape::Any),
             ),
             Kind::Map(entries) => {
-                let shapes = entries.iter_mut().map(|(key, value)| (self.shape(key), self.shape(value)));
+                let shapes = entries.iter().map(|(key, value)| (self.shape(key), self.shape(value)));
                 let joined = shapes.reduce(|(keys, values), (key, value)| (keys.or(&key), values.or(&value)));
                 let (keys, values) = joined.unwrap_or((Shape::Any, Shape::Any));
                 Shape::map(keys, values)
@@ -165,7 +165,7 @@ impl Check<'_> {
                 self.branches(span, &yes, &no)
             }
             Kind::Call(function, arguments) => {
-                let arguments: Vec<Part> = arguments.iter_mut().map(|argument| self.part(argument)).collect();
+                let arguments: Vec<Part> = arguments.iter().map(|argument| self.part(argument)).collect();
                 self.call(span, *function, &arguments)
             }
             Kind::Macro(found) => self.over(found),
@@ -188,7 +188,7 @@ impl Check<'_> {
     }
 
     /// Checks a part that must be true or false. `role` says what it is.
-    fn boolean(&mut self, expression: &mut Expression, role: &str) -> Shape {
+    fn boolean(&mut self, expression: &Expression, role: &str) -> Shape {
         let part = self.part(expression);
         if !is_boolean(&part.shape) {
             let text = self.text(&part);
@@ -207,28 +207,28 @@ impl Check<'_> {
         Shape::Bool
     }
 
-    fn logical(&mut self, parts: &mut [Expression], role: &str) -> Shape {
-        if let Some((last, guards)) = parts.split_last_mut() {
-            guards.iter_mut().for_each(|part| self.guard(part, role));
+    fn logical(&mut self, parts: &[Expression], role: &str) -> Shape {
+        if let Some((last, guards)) = parts.split_last() {
+            guards.iter().for_each(|part| self.guard(part, role));
             self.boolean(last, role);
         }
         Shape::Bool
     }
 
-    fn over(&mut self, found: &mut Loop) -> Shape {
-        let range = self.part(&mut found.range);
+    fn over(&mut self, found: &Loop) -> Shape {
+        let range = self.part(&found.range);
         let element = range.shape.element().unwrap_or_else(|| {
             let message = format!("a macro goes over a list, not over {}", range.shape.describe());
             self.flaw(&range.span, message, "for example `nodes.all(n, n.running)`")
         });
 
         self.scope.push((found.variable.clone(), element.clone()));
-        if let Some(only_if) = &mut found.only_if {
+        if let Some(only_if) = &found.only_if {
             self.boolean(only_if, "the filter of `map`");
         }
         let body = match found.kind {
-            Macro::Map => self.shape(&mut found.body),
-            kind => self.boolean(&mut found.body, &format!("the body of `{}`", kind.name())),
+            Macro::Map => self.shape(&found.body),
+            kind => self.boolean(&found.body, &format!("the body of `{}`", kind.name())),
         };
         self.scope.pop();
 

@@ -9,7 +9,7 @@ use crate::condition::pattern;
 use crate::condition::shape::{Shape, Texts, Words, Written};
 
 impl Check<'_> {
-    pub(super) fn negate(&mut self, operand: &mut Expression) -> Shape {
+    pub(super) fn negate(&mut self, operand: &Expression) -> Shape {
         let operand = self.part(operand);
         let results =
             Shape::pairs(&Shape::Number, &operand.shape).filter_map(|pair| result(Operator::Subtract, pair));

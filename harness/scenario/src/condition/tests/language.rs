@@ -104,20 +104,6 @@ fn what_cel_does_not_define_has_no_value() {
 }
 
 #[test]
-fn older_names_of_fields_are_read_and_never_suggested() {
-    assert!(holds("nodes.all(n, n.links == n.connections && n['links_down'] == n.connections_down)"));
-    assert!(holds("[nodes[0]].map(n, n).all(n, n.links.size() == 0)"));
-    assert!(holds("!has(nodes[0].names.links) && {'links': 1}.links == 1"), "a key of a map is not renamed");
-    assert!(!mistake("nodes[0].linkz == []").0.contains("links"));
-
-    let figures =
-        json!({ "loads": { "latency": { "normalized_rate": 2.0, "normalized_rate_margin": 0.5 } } });
-    let source = "loads.latency.times_sealed_udp * loads.latency.times_sealed_udp_margin == 1";
-    let condition = Condition::compile(source, &ids()).expect("valid");
-    assert_eq!(condition.evaluate(&Observation::of_json(&figures)), Ok(true));
-}
-
-#[test]
 fn an_explanation_leaves_comments_out() {
     let condition = Condition::compile("size('//') // it's two\n  // not\n  == 3", &ids()).expect("valid");
     assert_eq!(condition.explain(&three_nodes()).parts[0], "size('//') == 3 is false");

@@ -1,7 +1,6 @@
 //! That each rule finds its bugs is tested with the planted ones, in `harness/tests/planted.rs`.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 
 use regatta_harness::behaviour::Behaviours;
@@ -68,27 +67,6 @@ fn with_acts(acts: &[&str]) -> String {
         expect  = [{{ id = "semantics", history = "semantics" }}]
         "#
     )
-}
-
-#[test]
-fn a_released_file_with_drills_that_have_moved_is_invalid_and_names_a_test_file_for_each() {
-    let report = run(include_str!("../released/a345edf7-seed-16.toml"), 16);
-    assert_eq!((report.outcome, report.findings.len()), (Outcome::Invalid, 1), "{:?}", report.findings);
-
-    let details = report.findings[0].values.as_deref().unwrap_or_default();
-    let files: Vec<_> = details.split_whitespace().filter(|word| word.ends_with(".rs")).collect();
-    assert_eq!(files.len(), 27, "{details}");
-    for file in files {
-        assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file).exists(), "{file}");
-    }
-}
-
-#[test]
-fn a_drill_that_has_moved_hides_no_failure_of_the_other_acts() {
-    let report = run(&with_acts(&["{ do = 'drill', of = 'calls' }", "{ do = 'drill', of = 'cals' }"]), 1);
-    assert_eq!(report.outcome, Outcome::Fail);
-    let details = report.findings[0].values.as_deref().unwrap_or_default();
-    assert!(details.contains("unknown variant `cals`, expected one of `mailbox`"), "{details}");
 }
 
 #[test]

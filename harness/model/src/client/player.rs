@@ -11,7 +11,7 @@ use super::stage::Stage;
 use super::supervisor::Supervised;
 use super::{names, payload};
 use crate::drills;
-use crate::trace::{Act, Answer, DrillName, Ending, Failure, OpId, Target};
+use crate::trace::{Act, Answer, Drill, Ending, Failure, OpId, Target};
 
 /// How long a node outlives its runtime: long enough for a supervisor elsewhere to try a restart there.
 const WITHOUT_RUNTIME: Duration = Duration::from_millis(300);
@@ -124,10 +124,8 @@ impl Player {
         }
     }
 
-    fn drill(&self, act: &Act, name: DrillName, seed: u64) {
+    fn drill(&self, act: &Act, drill: Drill, seed: u64) {
         self.stage.at_once(self.context.pid(), act, None, |_| Answer::Done);
-        // The checker reports a drill that has moved.
-        let DrillName::Current(drill) = name else { return };
 
         let stage = self.stage.clone();
         self.context.runtime().spawn(move |context| async move {

@@ -22,7 +22,6 @@ mod links;
 mod mailboxes;
 mod membership;
 mod monitors;
-mod moved;
 mod names;
 mod news;
 mod order;
@@ -81,7 +80,6 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         part(&facts, &mut verdict);
     }
     situations::note(&facts);
-    verdict.0.extend(moved::drills(run.scenario));
     verdict.0
 }
 

@@ -7,7 +7,7 @@ use super::sequels::{self, Move};
 use super::topics::{Topic, Topics};
 use crate::dice::Dice;
 use crate::trace::{
-    Act, Drill, DrillName, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy, Supervision, Via,
+    Act, Drill, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy, Supervision, Via,
 };
 
 /// The bytes of all messages of a file. Large ones cost time, and delay what the model may expect.
@@ -209,9 +209,7 @@ impl Acts {
                 timeout_ms,
             }),
             (Topic::Supervisors, _) => supervise(to, reason, dice, cluster),
-            (Topic::Drills, _) => {
-                Act::Drill { of: DrillName::Current(dice.pick(Drill::ALL)), seed: dice.within(0..=999_999) }
-            }
+            (Topic::Drills, _) => Act::Drill { of: dice.pick(Drill::ALL), seed: dice.within(0..=999_999) },
 
             (Topic::Nodes, 0) if dice.happens(0.5) => Act::Leave { timeout_ms, runtime_first: false },
             (Topic::Nodes, 0..=6) => Act::Connect { to },

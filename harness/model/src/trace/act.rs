@@ -5,8 +5,6 @@ use std::time::Duration;
 use regatta::ExitReason;
 use serde::{Deserialize, Serialize};
 
-use super::DrillName;
-
 /// How long a server takes for a `slow` or `late` reply.
 pub(crate) const SLOW_MS: u64 = 300;
 
@@ -193,7 +191,7 @@ pub(crate) enum Act {
 
     /// Starts a process that checks a promise by itself.
     Drill {
-        of: DrillName,
+        of: Drill,
         #[serde(default)]
         seed: u64,
     },

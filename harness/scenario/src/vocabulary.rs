@@ -30,5 +30,5 @@ impl Vocabulary {
     }
 }
 
-/// Marks a request among the behaviours. Released programs construct a vocabulary, so it can get no further field.
+/// Marks a request among the behaviours. A node of a previous build looks for it there.
 const REQUEST: &str = "regatta/request/";

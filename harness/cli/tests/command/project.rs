@@ -30,7 +30,7 @@ harness = false
 "#;
 
 /// Reports the work of both dependencies as processor time, and with `LOSE` that above 100 as lost requests. `MARK` names a file that it writes when a run starts; `REBUILD`
-/// names a folder in which it replaces its program by another one, as a build would; `HANG` makes it run forever.
+/// names a folder in which it replaces its program by another one, as a build would; `HANG` makes it run forever; `HARNESS` is the version that it tells.
 const SUITE: &str = r##"
 use std::os::unix::fs::PermissionsExt;
 use std::{env, fs};
@@ -39,6 +39,7 @@ fn main() {
     let arguments: Vec<String> = env::args().skip(1).collect();
     match (&*arguments[0], &*arguments[1]) {
         ("regatta", "describe") => println!("{}", include_str!("info.json")),
+        ("regatta", "--version") => println!("regatta {}", env::var("HARNESS").as_deref().unwrap_or("0.1.6")),
         ("regatta", "run") if arguments.iter().any(|argument| argument == "--json") => run(),
         _ => {
             println!("{} as {}", arguments.join(" "), env::var("REGATTA_COMMAND").unwrap());
@@ -586,6 +587,17 @@ fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
     {
         ends(&mut project.regatta(without_base), 64, "name the other one with --base REV");
     }
+}
+
+#[test]
+fn a_base_with_an_older_harness_is_refused_with_the_remedy() {
+    let project = Project::with_regression();
+    let mut gate = project.regatta(&["gate", "--base", "HEAD~1"]);
+    ends(
+        gate.env("HARNESS", "0.1.5"),
+        64,
+        "uses `regatta-harness` 0.1.5; choose a revision that uses 0.1.6 or later",
+    );
 }
 
 #[test]

@@ -38,6 +38,9 @@ pub(crate) struct Base {
     pub(super) changed: Vec<PathBuf>,
 }
 
+/// The oldest harness that a base or a previous build may use.
+const OLDEST_HARNESS: [u32; 3] = [0, 1, 6];
+
 impl Target {
     /// Builds this target at `revision`. All revisions use one working tree and one build folder, so that Cargo builds only
     /// what differs between them. Other gates wait until the result is dropped. `compiled` is not built again.
@@ -90,6 +93,13 @@ impl Target {
             )));
         }
         let program = Program::copy(&built.program, self.is_test, stop.clone())?;
+        if let Some(version) = harness_version(&program).filter(|version| *version < OLDEST_HARNESS) {
+            let [version, oldest] =
+                [version, OLDEST_HARNESS].map(|[major, minor, patch]| format!("{major}.{minor}.{patch}"));
+            return Err(failed(format!(
+                "it uses `regatta-harness` {version}; choose a revision that uses {oldest} or later"
+            )));
+        }
         Ok(Base {
             checkout: Arc::new(checkout),
             has_suite: true,
@@ -98,6 +108,14 @@ impl Target {
             changed,
         })
     }
+}
+
+/// The version of the harness in a suite, if the suite tells it.
+fn harness_version(program: &Program) -> Option<[u32; 3]> {
+    let output = program.command().arg("--version").output().ok()?;
+    let version = str::from_utf8(&output.stdout).ok()?.trim().strip_prefix("regatta ")?;
+    let numbers: Option<Vec<u32>> = version.split('.').map(|number| number.parse().ok()).collect();
+    numbers?.try_into().ok()
 }
 
 /// The Rust sources and manifests in the working tree `root` that differ from `commit`.

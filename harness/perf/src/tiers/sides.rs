@@ -73,8 +73,6 @@ impl Sides {
             }
         }
 
-        // A base with an earlier release of the harness would not know this key.
-        programs(&mut table).for_each(|process| drop(process.remove("build")));
         let folder = tempfile::tempdir()?;
         let head_file = std::path::absolute(file)?;
         let mut base_file = head_file.clone();

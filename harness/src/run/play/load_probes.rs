@@ -19,8 +19,7 @@ impl ScenarioRunner {
     /// Notes for each HTTP load on a program whether one more operation succeeds.
     pub(super) async fn probe_loads(&self) {
         let scenario = &self.session.scenario;
-        // A node of an earlier release does not know the command.
-        if !self.expects_answers_again() || scenario.uses_previous_build() || self.lacks_command() {
+        if !self.expects_answers_again() || self.lacks_command() {
             return;
         }
 

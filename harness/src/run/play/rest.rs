@@ -57,7 +57,7 @@ impl ScenarioRunner {
 
         let mut streaks = vec![Streak::default(); audits.len()];
         let settles = async {
-            // A node of an earlier release does not know the command.
+            // The command fails only on a node that has ended.
             join_all(self.unpaused_nodes().map(|node| node.ask::<()>(NodeCommand::Rest))).await;
             // An audit makes many calls, and would hardly ever get through. If a node has not heard of this, the audit tells.
             let _unreached = self.injector.end_fault_points().await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use regatta_node::behaviour::{ShutdownState, StopSignal};
 use regatta_node::history::EventKind;
-use regatta_node::world::{Cause, NodeCommand, NodeHandle, UNCLEAN_STOP};
+use regatta_node::world::{NodeCommand, NodeHandle, UNCLEAN_STOP};
 use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -97,17 +97,8 @@ async fn first_state(session: &Session, name: &str) -> Option<(NodeHandle, Shutd
         session.cluster.pause(name, false).await.ok()?;
     }
 
-    match node.ask(NodeCommand::ShutdownState).await {
-        Ok(state) => Some((node, state)),
-        Err(error) => {
-            let services = &session.options.behaviours.services;
-            if error.cause != Cause::Gone && behaviours_on(session, name).any(|it| services.contains(it)) {
-                session
-                    .note(format!("the shutdown of `{name}` was not tested: its build has an older harness"));
-            }
-            None
-        }
-    }
+    let state = node.ask(NodeCommand::ShutdownState).await.ok()?;
+    Some((node, state))
 }
 
 /// Keeps `state` up to date, so that the caller knows what is left if it stops waiting.

@@ -9,7 +9,6 @@ use crate::run::session::Session;
 
 /// Asks the nodes that have sent a load, and keeps the sums. Returns the number of wrong bodies, if the load reads bodies.
 pub(super) async fn collect(session: &Session, load: &Load, senders: &[NodeHandle]) -> Option<u64> {
-    // Any other load may come from a node of an earlier release, which does not know the command.
     let http = load.http().filter(|http| http.is_counted())?;
     let names: Vec<&str> = http.requests().filter_map(|request| request.name.as_deref()).collect();
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use regatta::Identity;
+use regatta_node::load::RequestTotals;
 use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, NodeLaunch, Running};
 use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
@@ -158,6 +159,9 @@ impl Cluster {
             }
         };
         self.on_start.get().inspect(|on_start| on_start(name));
+        if self.build(name) == Build::Previous {
+            refuse_old_harness(&handle).await?;
+        }
         self.send_network().await;
         self.restore_conditions(&handle).await?;
 
@@ -372,6 +376,23 @@ impl Cluster {
             self.send_deferred(&node).await;
         }
         Ok(())
+    }
+}
+
+/// Refuses a node whose harness is older than 0.1.6. It speaks the same version of the protocol, but lacks commands that
+/// checks rely on, such as the one that this asks.
+async fn refuse_old_harness(node: &NodeHandle) -> Result<(), NodeError> {
+    let is_in_this_process = node.control.runtime().is_some();
+    if is_in_this_process {
+        return Ok(());
+    }
+
+    match node.ask::<RequestTotals>(NodeCommand::RequestTotals { load: String::new() }).await {
+        Err(error) if error.cause != Cause::Gone => Err(wrong_state(
+            &node.name,
+            "runs a build whose `regatta-harness` is older than 0.1.6; choose a later build for `--previous`",
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -94,7 +94,9 @@ fn write_crate(folder: &Path, name: &str, template: &Template, source: &Source) 
     for (path, text) in template.files.iter().chain([&("README.md", template.readme)]) {
         let name = if path.ends_with(".rs") { name.replace('-', "_") } else { name.to_owned() };
         // The name first, because the source may contain that of the template.
-        let text = source.fill(&text.replace(TEMPLATE_NAME, &name));
+        let text = text.replace(TEMPLATE_NAME, &name);
+        // The placeholders of a scenario are for the harness.
+        let text = if path.starts_with("scenarios/") { text } else { source.fill(&text) };
 
         let path = folder.join(path);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;

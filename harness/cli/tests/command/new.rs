@@ -71,6 +71,13 @@ fn a_minimal_crate_has_its_name_and_is_formatted() {
 }
 
 #[test]
+fn the_placeholders_of_a_load_stay() {
+    let folder = tempfile::tempdir().expect("a folder");
+    assert_eq!(new(folder.path(), &["tea"]).0, Some(0));
+    assert!(read(folder.path(), "tea/scenarios/load/carts.toml").contains("/carts/customer-{{key}}"));
+}
+
+#[test]
 fn a_git_url_is_kept_as_it_is() {
     let folder = tempfile::tempdir().expect("a folder");
     let url = "file:///shop/\"regatta\"";

@@ -250,21 +250,16 @@ fn bench_names_itself_and_says_what_is_wrong_with_a_body() {
 }
 
 #[test]
-fn a_key_in_graphql_is_replaced_with_a_remark_unless_it_is_literal() {
+fn a_field_of_graphql_is_never_replaced_by_the_key() {
     let (url, lines) = server();
     let folder = Folder::new();
-    for (written, sent, is_remarked) in
-        [("{key}", "{issues0}", true), ("{{literal.key}}", "{issues{key}}", false)]
-    {
-        let http = format!("url = '{url}'\nmethod = 'POST'\nbody = \"{{issues{written}}}\\n\"");
-        folder.write("it.toml", scenario("messages = 2\nkeys.count = 1", &http));
-        let ended = folder.regatta(["run", "it.toml"]);
+    let run = |field: &str| {
+        let http = format!("url = '{url}'\nmethod = 'POST'\nbody = \"{{issues{field}}}\\n\"");
+        folder.write("it.toml", scenario("messages = 2", &http));
+        folder.regatta(["run", "it.toml"])
+    };
 
-        assert!(lines.try_iter().any(|line| line == sent), "{}", ended.text);
-        assert_eq!(ended.text.contains("write `{ key }`"), is_remarked, "{}", ended.text);
-    }
-
-    let refused = format!("url = '{url}/?query={{issues{{key}}}}'\nstatus = 201");
-    folder.write("it.toml", scenario("messages = 1", &refused));
-    assert_ends(&folder.regatta(["run", "it.toml"]), 2, "write `{ key }`");
+    assert_ends(&run("{key}"), 65, "write `{{literal.key}}` or `{ key }`");
+    let ended = run("{{literal.key}}");
+    assert!(lines.try_iter().any(|line| line == "{issues{key}}"), "{}", ended.text);
 }

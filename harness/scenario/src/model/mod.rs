@@ -12,7 +12,6 @@ mod command_fault;
 mod dilate;
 mod expect;
 mod fault;
-mod graphql;
 mod load;
 mod measured;
 mod nemesis;
@@ -44,7 +43,7 @@ pub use program::{
 };
 #[doc(inline)]
 pub use regatta_types::{DiskFault, FileSystem, WriteMoment};
-pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Users};
+pub use requests::{HttpRequests, Keys, RequestClient, Requests, Users};
 pub use scenario::{
     Capability, Constants, DISK_LATENCY_DEFAULT, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario,
     TIMEOUT_DEFAULT, TaskOrder, TcpChunks, Tolerance, World,

@@ -9,11 +9,6 @@ use serde_json::Value;
 use super::sequence::{HttpRequest, Sequence, ValueSource};
 use super::url::Url;
 
-/// What stands for the drawn key in a path, a header or a body.
-pub const KEY_PLACEHOLDER: &str = "{key}";
-/// What stands for the number of the request there.
-pub const NUMBER_PLACEHOLDER: &str = "{number}";
-
 /// The requests of a load.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]

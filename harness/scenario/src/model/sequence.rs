@@ -61,9 +61,9 @@ impl HttpRequest {
 pub enum RequestPiece {
     /// This text.
     Text(String),
-    /// `{key}`.
+    /// `{{key}}`.
     Key,
-    /// `{number}`.
+    /// `{{number}}`.
     Number,
     /// A placeholder such as `{{row.price}}`.
     Value(ValueSource, String),

@@ -10,7 +10,6 @@ use super::declared::SUGGESTED_MAX;
 use super::limits::{CELLS_MAX, WRITTEN_OUT_BYTES_MAX};
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::{Cell, Scenario};
-use crate::model::{KEY_PLACEHOLDER, NUMBER_PLACEHOLDER};
 use crate::tree::{Node, Problems, Span, Table, Text, Value, parse};
 
 /// The most bytes of matrix values that the cells hold, and that are inserted into one cell. An inserted byte takes
@@ -168,9 +167,8 @@ fn substitute_text(
                 let message = format!("unknown matrix value `{name}`");
                 let problem = Problem::new(text.place(start..end), message).label("not a key of [matrix]");
                 let mut help = suggestion(name, known, "matrix keys");
-                if let placeholder @ (KEY_PLACEHOLDER | NUMBER_PLACEHOLDER) = &text.text[start + 1..end] {
-                    help =
-                        format!("in `http`, write `{{{placeholder}}}`, without the `$`; otherwise, {help}");
+                if matches!(name, "key" | "number") {
+                    help = format!("in `http`, write `{{{{{name}}}}}`, without the `$`; otherwise, {help}");
                 }
                 problems.report(problem.help(help));
                 bad = true;

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::fields::Fields;
 use super::template::placeholders;
-use crate::model::{KEY_PLACEHOLDER, NUMBER_PLACEHOLDER, RequestPiece, ValueSource};
+use crate::model::{RequestPiece, ValueSource};
 use crate::tree::Value;
 
 /// A request as its table has it.
@@ -21,9 +21,9 @@ impl Written {
     pub(super) fn read(f: &Fields<'_>) -> Self {
         let written = Self {
             method: f.text("method", "POST").map(method).or("GET".to_owned()),
-            path: f.text("path", "/carts/{{key}}").map(single_braces).or_default(),
+            path: f.text("path", "/carts/{{key}}").map(without_padding).or_default(),
             headers: headers(f),
-            body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
+            body: f.text("body", r#"'{"item": "tea"}'"#).map(without_padding).or_default(),
             statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
         };
         if !f.is_right() {
@@ -55,9 +55,10 @@ pub(super) fn pieces(text: &str) -> Vec<RequestPiece> {
     let values =
         placeholders(text).filter_map(|(start, name)| Some((start, name.len() + "{{}}".len(), value(name)?)));
     let mut found: Vec<_> = values.collect();
-    for (word, piece) in [(KEY_PLACEHOLDER, RequestPiece::Key), (NUMBER_PLACEHOLDER, RequestPiece::Number)] {
-        found.extend(text.match_indices(word).map(|(start, _)| (start, word.len(), piece.clone())));
-    }
+    // Only the scenario of a stored run can have single braces. It must repeat as it ran.
+    let single = in_single_braces(text)
+        .filter_map(|(start, name)| Some((start, name.len() + "{}".len(), value(name)?)));
+    found.extend(single);
     found.sort_by_key(|(start, ..)| *start);
 
     let plain = |text: &str| (!text.is_empty()).then(|| RequestPiece::Text(text.to_owned()));
@@ -84,28 +85,33 @@ pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
     } else if ["{{row.", "{{user."].iter().any(|start| text.match_indices(start).any(is_malformed)) {
         let help = "write `_` for each character of a column's name that is no ASCII letter, digit or `-`";
         f.flaw(key, "the placeholder of a column is malformed", help);
-    } else if let Some(word) = unknown_placeholder(text) {
+    } else if let Some((_, name)) = in_single_braces(text).find(|(_, name)| value(name).is_some()) {
+        // Files of 0.1.6 mean the placeholder, and GraphQL means a field. Nothing tells them apart for certain.
+        let help = format!(
+            "write `{{{{{name}}}}}` for the placeholder; to send the text, as in GraphQL, write `{{{{literal.{name}}}}}` or `{{ {name} }}`"
+        );
+        f.flaw(key, format!("`{{{name}}}` needs double braces"), &help);
+    } else if let Some((_, name)) = in_single_braces(text).next() {
         // Single braces also occur in real requests, as in GraphQL.
-        f.warn(key, format!("`{word}` is sent as it stands"), help);
+        f.warn(key, format!("`{{{name}}}` is sent as it stands"), help);
     }
 }
 
 fn value(placeholder: &str) -> Option<RequestPiece> {
-    let (source, name) = placeholder.split_once('.')?;
-    if source == "literal" {
-        return Some(RequestPiece::Text(format!("{{{name}}}")));
+    match placeholder.split_once('.') {
+        Some(("literal", name)) => Some(RequestPiece::Text(format!("{{{name}}}"))),
+        Some((source, name)) => Some(RequestPiece::Value(ValueSource::from_name(source)?, name.to_owned())),
+        None if placeholder == "key" => Some(RequestPiece::Key),
+        None if placeholder == "number" => Some(RequestPiece::Number),
+        None => None,
     }
-    Some(RequestPiece::Value(ValueSource::from_name(source)?, name.to_owned()))
 }
 
-/// Reads `{{ name }}`, the notation of many other tools, as `{{name}}`, and `{{key}}` as `{key}`.
-pub(super) fn single_braces(mut text: String) -> String {
+/// Reads `{{ name }}`, the notation of many other tools, as `{{name}}`.
+pub(super) fn without_padding(mut text: String) -> String {
     let tight = text.replace("{{ ", "{{").replace(" }}", "}}");
     for (_, name) in placeholders(&tight) {
         text = text.replace(&["{{ ", name, " }}"].concat(), &["{{", name, "}}"].concat());
-    }
-    for placeholder in [KEY_PLACEHOLDER, NUMBER_PLACEHOLDER] {
-        text = text.replace(&["{", placeholder, "}"].concat(), placeholder);
     }
     text
 }
@@ -128,7 +134,7 @@ fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
             match value {
                 _ if !is_token(name) => given.report(format!("`{name}` is not the name of a header"), None),
                 _ if is_framing => given.report(format!("the client sets `{name}` itself"), "remove it"),
-                Some(value) => headers.push((name.clone(), single_braces(value.to_owned()))),
+                Some(value) => headers.push((name.clone(), without_padding(value.to_owned()))),
                 // It has been reported.
                 None if matches!(entry.node.value, Value::Bad) => {}
                 None => given.report(format!("the header `{name}` must be a text of one line"), None),
@@ -149,11 +155,12 @@ fn is_token(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it))
 }
 
-/// The first word in braces that is no placeholder. JSON has none, because it quotes its names.
-fn unknown_placeholder(text: &str) -> Option<&str> {
-    text.match_indices('{').find_map(|(start, _)| {
-        let letters = text[start + 1..].find(|it: char| !it.is_ascii_alphabetic() && it != '_')?;
-        let word = text.get(start..start + letters + 2).filter(|word| letters > 0 && word.ends_with('}'))?;
-        (![KEY_PLACEHOLDER, NUMBER_PLACEHOLDER].contains(&word)).then_some(word)
+/// Where each word in single braces begins, and the word. JSON has none, because it quotes its names.
+fn in_single_braces(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.match_indices('{').filter_map(|(start, _)| {
+        let rest = &text[start + 1..];
+        let (word, after) = rest.split_at(rest.find(|it: char| !it.is_ascii_alphabetic() && it != '_')?);
+        let is_double = text[..start].ends_with('{') && after.starts_with("}}");
+        (!word.is_empty() && after.starts_with('}') && !is_double).then_some((start, word))
     })
 }

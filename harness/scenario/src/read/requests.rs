@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::fields::Fields;
 use super::limits::{CONNECTIONS_MAX, KEYS_MAX, USERS_MAX};
-use super::request_text::{Written, check_placeholders, single_braces};
+use super::request_text::{Written, check_placeholders, without_padding};
 use super::schema;
 use super::sequence::{self, Available};
 use crate::model::{
@@ -111,7 +111,7 @@ fn http(f: &Fields<'_>) -> HttpRequests {
 
 fn url(f: &Fields<'_>) -> Option<Url> {
     let url = f.value("url", "https://localhost:8443", &schema::text, |given| {
-        let url = single_braces(given.text()?.text.clone()).parse::<Url>();
+        let url = without_padding(given.text()?.text.clone()).parse::<Url>();
         url.map_err(|error| given.report(error.to_string(), None)).ok()
     });
     let url = url.optional();
@@ -180,7 +180,7 @@ fn users(f: &Fields<'_>) -> Users {
 mod tests {
     use super::*;
     use crate::Vocabulary;
-    use crate::read::{check, load_str};
+    use crate::read::{check, load_stored, load_str};
 
     fn file(keys: &str) -> String {
         format!(
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_fragment_in_the_path_gets_a_warning() {
-        assert_eq!(help("path = '/tags/#{key}'"), ["write `%23` to send a `#`"]);
+        assert_eq!(help("path = '/tags/#{{key}}'"), ["write `%23` to send a `#`"]);
     }
 
     fn read(keys: &str) -> HttpRequests {
@@ -245,31 +245,42 @@ mod tests {
     }
 
     #[test]
-    fn a_placeholder_may_have_double_braces() {
-        let http =
-            read(r#"path = '/{{key}}', headers.Id = '{{ number }}', body = '{"a":{"b":{key}},"c":{{key}}}'"#);
-        let read = [&http.path, &http.body, &http.headers[0].1];
-        assert_eq!(read, ["/{key}", r#"{"a":{"b":{key}},"c":{key}}"#, "{number}"]);
+    fn a_placeholder_may_stand_among_other_braces() {
+        let text = |text: &str| RequestPiece::Text(text.to_owned());
+        for (body, pieces) in [
+            ("{{ number }}", vec![RequestPiece::Number]),
+            ("{issues{{key}}}", vec![text("{issues"), RequestPiece::Key, text("}")]),
+            ("{{{key}}}", vec![text("{"), RequestPiece::Key, text("}")]),
+            ("{issues{ key }}", vec![text("{issues{ key }}")]),
+            ("{issues{{literal.key}}}", vec![text("{issues"), text("{key}"), text("}")]),
+        ] {
+            let keys = format!("path = '/', body = '{body}'");
+            assert_eq!(help(&keys), [""; 0], "{body}");
+            assert_eq!(read(&keys).sequences[0].requests[0].body, pieces, "{body}");
+        }
     }
 
     #[test]
-    fn a_placeholder_gets_a_warning_only_where_graphql_selects_fields() {
-        for (body, warns) in [
-            (r#"{"query": "{issues{key}}"}"#, true),
-            (r#"{"query": "query Q {\n pull(id: \"a\") {number} }"}"#, true),
-            ("{issues{{key}}}", true),
-            ("{issues{ key }}", false),
-            ("{issues{{literal.key}}}", false),
-            (
-                r#"{"query": "{i{key}: issue(of: {id: \"a{key}\"}) { id }}", "variables": {"a": "b{key}"}}"#,
-                false,
-            ),
-            (r#"{"query": "tea {key}", "n": {number}}"#, false),
-            ("{id: {key}}", false),
+    fn single_braces_are_refused_with_the_remedy() {
+        for (keys, remedy) in [
+            ("path = '/{key}'", "write `{{key}}`"),
+            ("path = '/', headers.Id = '{other}-{number}'", "write `{{number}}`"),
+            ("path = '/', body = '{issues{key}}'", "write `{{literal.key}}` or `{ key }`"),
+            ("sequence.request = { name = 'a', path = '/{{key}' }", "write `{{key}}`"),
         ] {
-            let help = help(&format!("path = '/', body = '{body}'"));
-            assert_eq!(help.len(), usize::from(warns), "{body}: {help:?}");
+            load_str("f.toml", &file(keys), &Vocabulary::default()).expect_err(keys);
+            assert!(help(keys)[0].contains(remedy), "{keys}: {:?}", help(keys));
         }
+    }
+
+    #[test]
+    fn a_stored_run_with_single_braces_sends_what_it_sent() {
+        let stored = load_stored("f.toml", &file("path = '/{key}/{number}/{id}'"), &Vocabulary::default());
+        let stored = stored.expect("it can run");
+
+        let sent = &stored.cells[0].loads[0].http().expect("an HTTP load").sequences;
+        assert_eq!(*sent, read("path = '/{{key}}/{{number}}/{id}'").sequences);
+        assert_eq!(stored.warnings.len(), 1);
     }
 
     #[test]

@@ -67,7 +67,7 @@ impl Available<'_> {
             self.lacks_in(value).is_none()
                 && !written.headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name))
         });
-        let request = HttpRequest {
+        HttpRequest {
             name: name.optional().map(Into::into),
             method: written.method.clone(),
             path: pieces(&format!("{}{}", self.base_path, written.path)),
@@ -79,16 +79,7 @@ impl Available<'_> {
             statuses: written.statuses.clone(),
             check: check.optional(),
             keep: Vec::new(),
-        };
-
-        if let Some(field) = request.replaced_graphql_field() {
-            f.warn(
-                if f.has("body") { "body" } else { "path" },
-                format!("`{{{field}}}` is replaced by a number, although it looks like GraphQL here"),
-                &format!("to select the field, write `{{ {field} }}` or `{{{{literal.{field}}}}}`"),
-            );
         }
-        request
     }
 
     /// Reports a placeholder that would have no value.

@@ -235,7 +235,7 @@ fn a_body_may_be_larger_than_the_client_would_keep() {
 
 #[test]
 fn what_the_client_allocates_is_no_cost_of_the_service() {
-    let [plain, with_headers] = ["", "A = '{key}', B = '{number}'"].map(|headers| {
+    let [plain, with_headers] = ["", "A = '{{key}}', B = '{{number}}'"].map(|headers| {
         let http = format!("http = {{ to = 'n', port = {PORT}, path = '/', headers = {{ {headers} }} }}");
         let (report, _) = run(World::Sim, "", GO, &format!("{OPEN}, {http}"));
         figures(&report).allocations_per_message.expect("they are counted")

@@ -378,7 +378,7 @@ mod http {
             after = "up"
             from = "user"
             keys.count = 10
-            http = {{ to = "web", port = 7002, method = "POST", path = "/keys/{{key}}", headers.Id = "id-{{number}}", body = "{{number}}" }}
+            http = {{ to = "web", port = 7002, method = "POST", path = "/keys/{{{{key}}}}", headers.Id = "id-{{{{number}}}}", body = "{{{{number}}}}" }}
             {load}"#
         );
         let report = run_file(&text, world, behaviours);

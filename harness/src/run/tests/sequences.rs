@@ -159,7 +159,7 @@ fn a_user_logs_in_again_after_a_failed_login_and_after_a_401() {
 
 #[test]
 fn a_stall_shows_in_each_request_that_was_due_during_it() {
-    let (report, _) = run("", OPEN, "name = 'ask'\npath = '/stall/{number}'\nconnections = 1");
+    let (report, _) = run("", OPEN, "name = 'ask'\npath = '/stall/{{number}}'\nconnections = 1");
     // The server is slow with only one request of 200.
     assert!(of_request(&report, "ask.p90_us") > 700e3);
     assert_eq!(of_request(&report, "ask.p90_us"), figures(&report).p90_us);

@@ -184,7 +184,7 @@ fn of_loads(kind: Kind) -> Proof {
     };
     Proof {
         rows: regatta_scenario::condition::fields("loads").into_iter().map(row).collect(),
-        keys: load("good", "0") + &load("bad", "{number}"),
+        keys: load("good", "0") + &load("bad", "{{number}}"),
         processes: if kind == Kind::Member { "{ on = 'a', behaviour = 'witness-http' }" } else { "" },
         steps: "{ load = 'good' }, { load = 'bad' }".to_owned(),
         ..Proof::default()

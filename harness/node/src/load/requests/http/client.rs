@@ -190,9 +190,6 @@ impl Client {
             }
             None => None,
         };
-        if let Some(warning) = &request.warning {
-            self.hindrances.lock().add(warning);
-        }
         let reads_body =
             request.variables.iter().any(|it| matches!(it, ResponseVariable::Body | ResponseVariable::Text));
         let body_use = if reads_body { BodyUse::Keep } else { BodyUse::Discard };
@@ -211,11 +208,7 @@ impl Stop {
     /// The kind of the failure in reports.
     fn kind(self, request: &Planned) -> String {
         let kind = match self {
-            // If the server refuses all requests, the load has no figures, and so no hindrances either.
-            Self::Status(status) => match &request.warning {
-                Some(warning) => format!("status {status}: {warning}"),
-                None => format!("status {status}"),
-            },
+            Self::Status(status) => format!("status {status}"),
             Self::NoResponse(kind) => kind,
             Self::WrongBody => "wrong body".to_owned(),
         };

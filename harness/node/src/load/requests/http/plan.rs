@@ -37,8 +37,6 @@ pub(super) struct Planned {
     pub(super) given: HttpRequest,
     pub(super) template: Template,
     pub(super) variables: Vec<ResponseVariable>,
-    /// What reports say about each of these requests, if it is probably not sent as it was meant.
-    pub(super) warning: Option<String>,
     pub(super) total: Mutex<RequestTotal>,
     pub(super) coverage: Mutex<CheckCoverage>,
 }
@@ -137,9 +135,6 @@ impl Planned {
             template: Template::new(given),
             coverage: Mutex::default(),
             variables: inspect::variables(given),
-            warning: given.replaced_graphql_field().map(|field| {
-                format!("`{{{field}}}` was replaced in GraphQL; for the field, write `{{ {field} }}`")
-            }),
             total: Mutex::default(),
         }
     }

@@ -278,7 +278,8 @@ async fn add(mut client: Client, number: u64) -> Result<u64, Failure> {
 
 /// For each request, notes in the data folder whether a fault point has fired. The fourth note is one too many.
 async fn diarist(mut inbox: Inbox, setup: Setup) {
-    let diary = setup.data_folder().file("diary").await.expect("the file opens");
+    let folder = regatta::disk::DataFolder::open(setup.data_path()).expect("the folder opens");
+    let diary = folder.file("diary").await.expect("the file opens");
     while let Some(request) = inbox.next().await {
         // The seed switches on some of them.
         let has_fired = fault_point!("a") || fault_point!("b") || fault_point!("c") || fault_point!("d");

@@ -95,7 +95,7 @@
 //!
 //! `http` adds `ClusterNode::serve_http` and the [setting](NodeSettings) `http`: probes and metrics on an HTTP port.
 //!
-//! `disk` adds the module `disk`: files that survive a restart, which the harness can simulate.
+//! `disk` adds the module `disk`: files that survive a restart.
 //!
 //! `aws-lc-rs` makes TLS between nodes use that library, with the post-quantum key exchange X25519MLKEM768. Such a node
 //! still connects to nodes without the feature, with X25519.

@@ -1,6 +1,7 @@
 //! The ledger: a server that keeps every sale on its disk, and listens only to the latest seller.
 
 use std::io;
+use std::path::{Path, PathBuf};
 
 use regatta::disk::{DataFile, DataFolder};
 use regatta::{Context, ExitReason, Next, ReplyTo, Server, always, sometimes};
@@ -41,13 +42,13 @@ pub enum Request {
 pub struct Replaced;
 
 impl Server for Ledger {
-    type Args = DataFolder;
+    type Args = PathBuf;
     type Call = Request;
     type Reply = Result<Vec<Sale>, Replaced>;
     type Cast = ();
 
-    async fn init(folder: DataFolder, _: &mut Context) -> Result<Self, ExitReason> {
-        Self::recover(folder).await.map_err(|error| ExitReason::custom(error.to_string()))
+    async fn init(path: PathBuf, _: &mut Context) -> Result<Self, ExitReason> {
+        Self::recover(&path).await.map_err(|error| ExitReason::custom(error.to_string()))
     }
 
     async fn call(&mut self, request: Request, seller: ReplyTo<Self>, _: &mut Context) -> Next {
@@ -60,14 +61,15 @@ impl Server for Ledger {
 }
 
 impl Ledger {
-    async fn recover(folder: DataFolder) -> io::Result<Self> {
+    async fn recover(path: &Path) -> io::Result<Self> {
+        let folder = DataFolder::open(path)?;
         let token = folder.read("token").await?.and_then(|bytes| bytes.try_into().ok());
         let token = token.map_or(0, u64::from_le_bytes);
 
         let bytes = folder.read("sales").await?.unwrap_or_default();
         let sales: Vec<_> = bytes.chunks_exact(SALE_BYTES).map_while(Sale::decode).collect();
         let intact = sales.len() * SALE_BYTES;
-        sometimes!(intact < bytes.len(), "a crash has torn the last sale");
+        sometimes!(intact < bytes.len(), "a power cut has torn the last sale");
 
         let log = folder.file("sales").await?;
         log.truncate(intact as u64).await?;

@@ -25,7 +25,7 @@ fn main() -> ExitCode {
 
 /// The ledger, the seller, and buyers who check their tickets against a model.
 fn add_sales(behaviours: &mut Behaviours) {
-    behaviours.add_server::<Ledger>("ledger", |setup| setup.data_folder());
+    behaviours.add_server::<Ledger>("ledger", |setup| setup.data_path());
     behaviours.add("candidate", |_, setup| async move {
         seller::stand_by(&setup.cluster_node().expect("the node runs"));
     });

@@ -191,8 +191,9 @@ async fn timers() -> io::Result<()> {
 
 /// Records how many milliseconds each of some syncs takes.
 async fn syncs(setup: &Setup) -> io::Result<()> {
-    let file = setup.data_folder().file("log").await?;
+    let file = regatta::disk::DataFolder::open(setup.data_path())?.file("log").await?;
     for _ in 0..21 {
+        file.append("x").await?;
         let begun = Instant::now();
         file.sync().await?;
         setup.record("ms", &begun.elapsed().as_millis().to_string());
@@ -201,8 +202,10 @@ async fn syncs(setup: &Setup) -> io::Result<()> {
 }
 
 fn with(keys: &str, what: &str) -> Project {
+    // A sync takes time only on a node with threads.
+    let threads = what == "syncs";
     project(&format!(
-        "worlds = ['sim']\n{keys}\nnode = [{{ name = 'n', cluster = false }}]\nstep = [{{ sleep = '10s' }}]\n\
+        "worlds = ['sim']\n{keys}\nnode = [{{ name = 'n', cluster = false, threads = {threads} }}]\nstep = [{{ sleep = '10s' }}]\n\
          process = [{{ on = 'n', behaviour = 'seeded', args = {{ what = '{what}' }} }}]"
     ))
 }

@@ -3,10 +3,11 @@
 use std::fs;
 use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
+use std::sync::OnceLock;
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
-use regatta::disk::Journal;
+use regatta::disk::{DataFolder, Journal};
 use regatta_harness::behaviour::{Behaviours, Failure, Inbox, Setup};
 use regatta_harness::http::Request;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -44,17 +45,22 @@ fn note(setup: &Setup, what: impl std::fmt::Display) {
 
 /// Its task ticks, and its destructor tries to reach the disk.
 async fn tick_task(mut inbox: Inbox, setup: Setup) {
-    struct LastWord(Setup, regatta::disk::DataFile);
+    struct LastWord(Setup, fs::File);
 
     impl Drop for LastWord {
         fn drop(&mut self) {
-            let written = futures_util::FutureExt::now_or_never(self.1.append("bye"));
-            note(&self.0, format_args!("ends, writes: {}", written.is_some_and(|it| it.is_ok())));
+            let _lost = io::Write::write_all(&mut self.1, b"bye");
+            self.0.shared::<OnceLock<()>>().get_or_init(|| ());
         }
     }
 
     let begun = Instant::now();
-    let last_word = LastWord(setup.clone(), setup.data_folder().file("log").await.expect("it opens"));
+    let path = setup.data_path().join("log");
+    if let Ok(left) = fs::read_to_string(&path) {
+        let has_dropped = setup.shared::<OnceLock<()>>().get().is_some();
+        note(&setup, format_args!("dropped: {has_dropped}, finds {left:?}"));
+    }
+    let last_word = LastWord(setup.clone(), fs::File::create(path).expect("it opens"));
     tokio::spawn(async move {
         let _last_word = last_word;
         for tick in 1.. {
@@ -238,7 +244,7 @@ async fn trick(setup: Setup) -> io::Result<()> {
 
 /// It stays unavailable if it has crashed between its two writes, or if `args.batch` is tiny and it restarts as the leader.
 async fn web(setup: Setup) -> io::Result<()> {
-    let folder = setup.data_folder();
+    let folder = DataFolder::open(setup.data_path())?;
     let (mut journal, records) = Journal::open(&folder, "journal").await?;
     let is_torn = folder.read("index").await?.unwrap_or_default().len() > records.len();
     let is_stuck = is_torn && setup.number("batch", 100) < 3;
@@ -250,6 +256,8 @@ async fn web(setup: Setup) -> io::Result<()> {
         for count in (records.len() + 1..).take_while(|_| !is_stuck) {
             sleep(Duration::from_secs(1)).await;
             folder.replace("index", vec![0; count]).await?;
+            // Writes take no virtual time here, so a crash needs a pause to fall between them.
+            sleep(Duration::from_millis(5)).await;
             journal.append(["entry"]).await?;
         }
         io::Result::Ok(())
@@ -296,7 +304,7 @@ pub(crate) fn the_tasks_of_a_node_stop_in_a_pause_and_end_in_a_crash_without_rea
     );
     assert_eq!(
         notes,
-        ["500 tick 1", "1300 tick 2", "1500 tick 3", "1700 ends, writes: false", "3200 tick 1"]
+        ["500 tick 1", "1300 tick 2", "1500 tick 3", "2700 dropped: true, finds \"\"", "3200 tick 1"]
     );
 }
 
@@ -563,7 +571,8 @@ pub(crate) fn a_fault_is_aimed_at_a_state_and_at_a_write() {
 pub(crate) fn explore_draws_arguments_aims_at_writes_and_finds_a_service_that_stays_down() {
     let file = |vary: &str| {
         project(&format!(
-            "{WEB}\nprocess = [{{ on = 'n', behaviour = 'web', {vary} }}, {{ on = 'n3', behaviour = 'visitor', args = {{ every_ms = 500 }} }}]\n\
+            "{WEB}\ndisk_faults = ['power-cut']\n\
+             process = [{{ on = 'n', behaviour = 'web', {vary} }}, {{ on = 'n3', behaviour = 'visitor', args = {{ every_ms = 500 }} }}]\n\
              step = [{{ sleep = '3s' }}]"
         ))
     };

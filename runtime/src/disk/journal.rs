@@ -4,9 +4,9 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::device::MarkStore;
 use super::folder::{DataFile, DataFolder};
 use super::mark::Mark;
+use super::mark_file::MarkStore;
 use super::records::{self, FRAME_BYTES, HEADER, encode};
 use super::tear::is_torn;
 
@@ -41,8 +41,7 @@ pub struct Journal {
     /// `None` during a write, and after one that has not succeeded: a record behind a damaged one would be lost.
     file: Option<DataFile>,
     mark: Mark,
-    /// `None` on a device whose files cannot be damaged.
-    mark_store: Option<Box<dyn MarkStore>>,
+    mark_store: MarkStore,
 }
 
 impl Journal {
@@ -58,10 +57,7 @@ impl Journal {
     /// - The disk fails.
     pub async fn open(folder: &DataFolder, name: &str) -> io::Result<(Self, Vec<Bytes>)> {
         let mark_store = folder.mark_store(name).await?;
-        let stored = match &mark_store {
-            Some(store) => Mark::decode(&store.read().await?),
-            None => None,
-        };
+        let stored = Mark::decode(&mark_store.read().await?);
         let (content, stored) = match folder.read(name).await? {
             Some(content) => (Bytes::from(content), stored),
             None if stored.is_some_and(|mark| !mark.is_empty()) => {
@@ -105,9 +101,7 @@ impl Journal {
         file.sync().await?;
 
         // A second sync would double the time of an append, and the previous mark stays true if this one is lost.
-        if let Some(store) = &self.mark_store {
-            store.write(self.mark.encode()).await?;
-        }
+        self.mark_store.write(self.mark.encode()).await?;
         self.file = Some(file);
         Ok(())
     }
@@ -132,14 +126,13 @@ impl Journal {
 
     /// Makes the mark durable. The previous one may lie beyond the end, where it would make a torn append look like damage.
     async fn reset_mark(&self) -> io::Result<()> {
-        let Some(store) = &self.mark_store else { return Ok(()) };
-        store.write(self.mark.encode()).await?;
-        store.sync().await
+        self.mark_store.write(self.mark.encode()).await?;
+        self.mark_store.sync().await
     }
 
     fn take_file(&mut self) -> io::Result<DataFile> {
         let name = &self.name;
-        if self.mark_store.as_ref().is_some_and(|store| store.is_superseded()) {
+        if self.mark_store.is_superseded() {
             let message = format!(
                 "nothing is written, because `{name}` has been opened again; use the later `Journal`"
             );

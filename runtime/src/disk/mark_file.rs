@@ -1,17 +1,69 @@
-//! The file `.NAME.mark` beside a journal in the file system. Its lock keeps other programs from opening the journal.
+//! The file `.NAME.mark` beside a journal. Its lock keeps other programs from opening the journal.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 
-/// An open and locked file. All methods block.
+use super::lock::Lock;
+
+/// The access of one `Journal` to its mark.
+#[derive(Debug)]
+pub(super) struct MarkStore {
+    file: Arc<MarkFile>,
+    /// The lock of the journal's name.
+    lock: Lock,
+    opening: u64,
+}
+
+impl MarkStore {
+    pub(super) fn new(file: Arc<MarkFile>, lock: Lock) -> Self {
+        let opening = file.openings.fetch_add(1, SeqCst) + 1;
+        Self { file, lock, opening }
+    }
+
+    /// Whether this program has opened the journal again since.
+    pub(super) fn is_superseded(&self) -> bool {
+        self.file.openings.load(SeqCst) != self.opening
+    }
+
+    /// The bytes, which are none at first.
+    pub(super) async fn read(&self) -> io::Result<Vec<u8>> {
+        self.with(|file| {
+            let mut bytes = vec![0; file.metadata()?.len().min(BYTES_MAX) as usize];
+            file.read_exact_at(&mut bytes, 0)?;
+            Ok(bytes)
+        })
+        .await
+    }
+
+    /// Overwrites the bytes. A crash leaves these, or any that were written since the last sync or made durable by it.
+    pub(super) async fn write(&self, bytes: Vec<u8>) -> io::Result<()> {
+        self.with(move |file| file.write_all_at(&bytes, 0)).await
+    }
+
+    pub(super) async fn sync(&self) -> io::Result<()> {
+        self.with(File::sync_data).await
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&File) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let mark = self.file.clone();
+        self.lock.run(move || work(&mark.file)).await
+    }
+}
+
+/// An open and locked file.
 #[derive(Debug)]
 pub(super) struct MarkFile {
     file: File,
     /// How often this program has opened the journal. Only the latest `Journal` may write.
-    pub(super) openings: AtomicU64,
+    openings: AtomicU64,
 }
 
 impl MarkFile {
@@ -20,7 +72,7 @@ impl MarkFile {
         folder.join(format!(".{journal}.mark"))
     }
 
-    /// Opens the file, and creates it if it does not exist.
+    /// Opens the file, and creates it if it does not exist. This blocks.
     pub(super) fn open(folder: &Path, journal: &str) -> io::Result<Self> {
         let path = Self::path(folder, journal);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
@@ -35,20 +87,6 @@ impl MarkFile {
             // Some file systems have no locks.
             Ok(()) | Err(TryLockError::Error(_)) => Ok(Self { file, openings: AtomicU64::new(0) }),
         }
-    }
-
-    pub(super) fn read(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; self.file.metadata()?.len().min(BYTES_MAX) as usize];
-        self.file.read_exact_at(&mut bytes, 0)?;
-        Ok(bytes)
-    }
-
-    pub(super) fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, 0)
-    }
-
-    pub(super) fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Files that survive a restart, behind an API that the test harness can simulate (feature `disk`).
+//! Files that survive a restart (feature `disk`).
 //!
 //! A [`DataFolder`] holds files by name. It offers the two ways in which services keep state: a log, to which a
 //! [`DataFile`] appends, and a snapshot, which [`DataFolder::replace`] swaps at once.
@@ -25,22 +25,22 @@
 //!   then a crash may keep, lose or tear each of them, and leave zeros in place of lost bytes. A [`Journal`] takes care
 //!   of that: it removes a torn last append, and refuses to open if confirmed records are damaged.
 //!
-//! In a scenario, `Setup::data_folder` of the harness is the folder of the node. In the world `sim`, a crash does all of
-//! the above, as the seed chooses.
+//! In a scenario, open the folder at `Setup::data_path` of the harness. In the world `sim`, the fault `power-cut` then does
+//! all of the above, as the seed chooses.
 //!
 //! # Cancel safety
 //! An operation whose future is dropped, as when its process is killed, may still take effect. It does so before any
 //! later operation on that file through the same `DataFolder` or a clone of it.
 
-#[doc(hidden)]
-pub mod device;
 mod folder;
 mod journal;
+mod lock;
 mod mark;
 mod mark_file;
-mod real;
 mod records;
 mod tear;
+#[cfg(test)]
+mod tests;
 
 pub use folder::{DataFile, DataFolder};
 pub use journal::Journal;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use raft_store::Settings;
+use regatta::disk::DataFolder;
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Random, Setup};
 use regatta_harness::http::Request;
 use regatta_harness::linear::{Keyed, Register, RegisterInput, Reply};
@@ -25,7 +26,7 @@ async fn store(setup: Setup) -> anyhow::Result<()> {
     let settings = Settings {
         id: setup.host().number,
         nodes: nodes.map(|host| (host.number, host.port(PORT))).collect(),
-        folder: setup.data_folder(),
+        folder: DataFolder::open(setup.data_path())?,
         snapshot_every: setup.number("snapshot_every", 20),
         entries_kept: setup.number("entries_kept", 20),
         batch: setup.number("batch", 300),

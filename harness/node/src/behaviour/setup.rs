@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
-use regatta::disk::DataFolder;
 use regatta::{ClusterNode, ParseIdError, Pid, Server, ServerRef};
 use regatta_scenario::model::{Mailbox, Overflow};
 use serde::{Deserialize, Serialize};
@@ -206,32 +205,8 @@ impl Setup {
         self.shared.registry.node(&self.node)
     }
 
-    /// The data folder of the node. It is empty when the run starts, survives restarts of the node, and is removed after
-    /// the run.
-    ///
-    /// In `sim` it is on a simulated disk: a sync takes virtual time, and killing the node loses or tears what was not
-    /// synced. In the other worlds it is the folder at [`data_path`](Self::data_path), and a kill loses nothing.
-    ///
-    /// ```
-    /// use regatta_harness::behaviour::{Inbox, Setup};
-    ///
-    /// /// Notes each start of its node.
-    /// async fn diarist(_inbox: Inbox, setup: Setup) {
-    ///     let diary = setup.data_folder().file("diary").await.expect("the file opens");
-    ///     diary.append("started\n").await.expect("the disk has room");
-    ///     diary.sync().await.expect("the disk works");
-    /// }
-    /// ```
-    ///
-    /// # Panics
-    /// If no temporary folder can be created.
-    #[must_use]
-    pub fn data_folder(&self) -> DataFolder {
-        self.shared.folders.of(&self.node).unwrap_or_else(|error| self.no_folder(&error))
-    }
-
-    /// A real folder of the node in every world, for a library that opens its files itself. It survives restarts of the
-    /// node and is removed after the run. In `sim` it does not hold the files of [`data_folder`](Self::data_folder).
+    /// The data folder of the node, a real folder in every world. It is empty when the run starts, survives restarts of the
+    /// node, and is removed after the run.
     ///
     /// In `sim` on Linux, a crash acts like `kill -9`: what the node's destructors write does not reach the folder. The fault
     /// `power-cut` also loses what was not synced.

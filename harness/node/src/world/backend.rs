@@ -202,7 +202,7 @@ pub trait NodeControl: Send + Sync {
     /// Ends the node at once: its peers get no close frame.
     fn kill(self: Arc<Self>) -> Boxed<()>;
 
-    /// Takes its simulated disks as such a crash leaves them. A [kill](Self::kill) must follow.
+    /// Takes its simulated disk as such a crash leaves it. A [kill](Self::kill) must follow.
     fn take_disks(&self, _crash: Crash) {}
 
     /// The same from within a call of the node's code, which the harness cannot end. Nothing that the node does from now on

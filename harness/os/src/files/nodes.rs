@@ -277,16 +277,15 @@ impl Files {
     }
 
     /// What limits the worth of the run, each as a sentence.
-    pub fn notes(&self, has_simulated_files: bool) -> Vec<String> {
+    pub fn notes(&self) -> Vec<String> {
         self.with(|state| {
             let mut notes = Vec::from_iter(state.notes.iter().chain(&state.record_locks.held_twice).cloned());
             notes.extend(state.programs.reach.notes.iter().cloned());
             if state.nodes_with_files().is_empty() {
                 let has_programs = state.nodes.values().any(|it| it.keeps_inodes);
-                let folder =
-                    if has_programs { "its data folder" } else { "`Setup::data_path` or `data_folder`" };
+                let folder = if has_programs { "its data folder" } else { "`Setup::data_path`" };
                 let note = format!("no node had a file in {folder}, so a power cut was only a crash");
-                notes.extend((state.has_cut_power && !has_simulated_files).then_some(note));
+                notes.extend(state.has_cut_power.then_some(note));
             } else if let Some(hidden) = state.hidden {
                 notes.push(format!("{NOT_CUT}, because the harness cannot see {hidden}"));
             } else if state.has_cut_power && !self.are_followed {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use regatta::disk::DataFolder;
 use regatta_node::behaviour::Behaviours;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{World, load_str};
@@ -11,7 +12,7 @@ use regatta_scenario::{World, load_str};
 use crate::run::{RunOptions, run};
 
 /// What a process finds in its node's file at each start. It syncs an `s`, and leaves a `u` unsynced.
-fn found_at_starts(world: World, seed: u64, end: &str) -> Vec<String> {
+fn found_at_starts(world: World, end: &str) -> Vec<String> {
     let found = Arc::new(Mutex::new(Vec::new()));
     let paths = Arc::new(Mutex::new(BTreeSet::new()));
     let mut behaviours = Behaviours::default();
@@ -19,7 +20,7 @@ fn found_at_starts(world: World, seed: u64, end: &str) -> Vec<String> {
     behaviours.add("writer", move |mut inbox, setup| {
         let (found, paths) = shared.clone();
         async move {
-            let folder = setup.data_folder();
+            let folder = DataFolder::open(setup.data_path()).expect("it opens");
             let before = folder.read("f").await.expect("it reads").unwrap_or_default();
             found.lock().push(format!("{}: {}", setup.node, String::from_utf8_lossy(&before)));
             paths.lock().insert(setup.data_path());
@@ -45,7 +46,7 @@ fn found_at_starts(world: World, seed: u64, end: &str) -> Vec<String> {
     );
     let cells = load_str("x.toml", &text, &behaviours.vocabulary());
     let scenario = Arc::new(cells.unwrap_or_else(|problems| panic!("{problems}")).swap_remove(0));
-    let report = run(scenario, world, &RunOptions { behaviours, seed, ..RunOptions::default() });
+    let report = run(scenario, world, &RunOptions { behaviours, seed: 1, ..RunOptions::default() });
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
 
     let paths = paths.lock();
@@ -55,16 +56,11 @@ fn found_at_starts(world: World, seed: u64, end: &str) -> Vec<String> {
 
 #[test]
 fn each_node_has_a_folder_that_survives_its_restart() {
-    assert_eq!(found_at_starts(World::Inproc, 1, "kill"), ["a: ", "a: su", "b: "]);
-    assert_eq!(found_at_starts(World::Sim, 1, "stop"), ["a: ", "a: su", "b: "]);
+    assert_eq!(found_at_starts(World::Inproc, "kill"), ["a: ", "a: su", "b: "]);
+    assert_eq!(found_at_starts(World::Sim, "stop"), ["a: ", "a: su", "b: "]);
 }
 
 #[test]
-fn killing_a_simulated_node_loses_unsynced_writes_as_the_seed_chooses() {
-    let left = |seed| found_at_starts(World::Sim, seed, "kill").swap_remove(1);
-    let all: Vec<_> = (0..8).map(left).collect();
-
-    assert!(all.iter().all(|left| left.starts_with("a: s")), "{all:?}");
-    assert!(all.contains(&"a: s".to_owned()) && all.iter().any(|left| left != "a: s"), "{all:?}");
-    assert_eq!(left(0), all[0]);
+fn killing_a_simulated_node_keeps_its_unsynced_writes() {
+    assert_eq!(found_at_starts(World::Sim, "kill"), ["a: ", "a: su", "b: "]);
 }

@@ -209,7 +209,7 @@ pub(crate) fn a_fault_can_wait_for_the_sync_of_a_file_that_has_grown() {
 
 pub(crate) fn a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages() {
     let full = script("fills", "", "{ fault = { disk-full = 'n', hold = '700ms', restart = true } }");
-    assert_eq!(found(&full, 1), "Err(StorageFull)|Ok(())|Err(StorageFull)|Err(StorageFull)|has 4096");
+    assert_eq!(found(&full, 1), "Err(StorageFull)|Ok(())|Err(StorageFull)|has 4096");
 
     let ends = script("returns", "", "{ fault = { disk-full = 'n', hold = '700ms', restart = true } }");
     assert_eq!(found(&ends, 1), "first start: false");
@@ -219,9 +219,6 @@ pub(crate) fn a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages()
     for end in [RESTART, POWER_CUT] {
         assert_eq!(found(&script("retries", "", &format!("{fails}, {end}")), 1), "false true new|has old");
     }
-
-    let simulated = script("simulated sync", "", &format!("{fails}, {POWER_CUT}"));
-    assert_eq!(found(&simulated, 1), "false|true|has x");
 
     let idle = Project::with_text(&format!(
         "{NODE}\nstep = [{{ fault = {{ disk-full = 'n' }} }}, {{ sleep = '1s' }}]"

@@ -34,7 +34,6 @@ pub(super) fn add(behaviours: &mut Behaviours) {
             "ring" => ring(&setup, is_first)?,
             "outgrows" => outgrows(&setup, is_first)?,
             "aborts late" => aborts_late(&setup, is_first),
-            "simulated sync" => simulated_sync(&setup, is_first).await?,
             other => panic!("there is no script `{other}`"),
         }
         std::future::pending::<io::Result<()>>().await
@@ -193,14 +192,12 @@ async fn fills(setup: &Setup, is_first: bool) -> io::Result<()> {
     }
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
     file.write_all(b"x")?;
-    let simulated = setup.data_folder().file("log").await?;
     sleep(Duration::from_millis(500)).await;
 
     let kind = |result: io::Result<()>| format!("{:?}", result.map_err(|error| error.kind()));
     found(setup, kind(file.write_all(&[1; 5000])));
     found(setup, kind(File::options().write(true).open(&path)?.write_all(b"in place")));
     found(setup, kind(fs::write(setup.data_path().join("new"), "")));
-    found(setup, kind(simulated.append("x").await));
     Ok(())
 }
 
@@ -283,19 +280,4 @@ fn aborts_late(setup: &Setup, is_first: bool) {
         let _closed = woken.recv();
         fs::write(path, "x").unwrap_or_else(|_| std::process::abort());
     });
-}
-
-/// Syncs a `DataFolder` while its syncs fail, and again afterwards.
-async fn simulated_sync(setup: &Setup, is_first: bool) -> io::Result<()> {
-    let file = setup.data_folder().file("log").await?;
-    if !is_first {
-        found(setup, format_args!("has {}", file.read_at(0, 9).await?.escape_ascii()));
-        return Ok(());
-    }
-    sleep(Duration::from_millis(500)).await;
-    file.append("x").await?;
-    found(setup, file.sync().await.is_ok());
-    sleep(Duration::from_millis(500)).await;
-    found(setup, file.sync().await.is_ok());
-    Ok(())
 }

@@ -60,7 +60,6 @@ pub struct SimBackend {
 impl SimBackend {
     /// A backend whose nodes run in `sim`.
     pub fn new(sim: Arc<Sim>, context: Arc<RunContext>) -> Self {
-        context.shared.folders.simulate(context.settings.seed, context.scenario.disk_latency);
         if HAS_SOCKETS {
             context.shared.folders.simulate_real_files(&context.scenario, context.settings.seed);
         }

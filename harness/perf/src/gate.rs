@@ -12,7 +12,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use regatta_scenario::document::format::Upgrade;
 use regatta_scenario::model::{Gate, GateRule, Level};
 use regatta_scenario::{self as scenario, Scenario, Vocabulary};
 use regatta_text::name_text;
@@ -58,7 +57,6 @@ pub struct GateResult {
 
 impl Document for GateResult {
     const SCHEMA: &'static str = "regatta.gate/4";
-    const UPGRADE: Upgrade = crate::upgrade::gate;
 }
 
 /// What to compare.

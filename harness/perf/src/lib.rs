@@ -63,7 +63,6 @@
 //! | `trial` | programs that run a scenario, alone or in turns | `suite` |
 //! | [`suite`] | the program of a project that runs scenarios, now and at another revision | |
 //! | [`results`] | the folder `results` | |
-//! | `upgrade` | documents of earlier versions, in today's shape | |
 //! | `stats` | pure statistics | |
 
 pub mod bench;
@@ -80,7 +79,6 @@ mod stats;
 pub mod suite;
 pub mod tiers;
 mod trial;
-mod upgrade;
 
 pub use error::{Error, TrialError};
 pub use trial::{Arm, Health, NamedFigures};

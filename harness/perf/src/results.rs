@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use regatta_scenario::document::format::{Format, Upgrade};
+use regatta_scenario::document::format::Format;
 use regatta_scenario::document::{Machine, revision};
 use regatta_scenario::shell::quoted;
 use regatta_text::{files, name_text};
@@ -23,8 +23,6 @@ use crate::error::Error;
 pub trait Document: Serialize + DeserializeOwned {
     /// The version that this program writes, and the latest that it reads.
     const SCHEMA: &'static str;
-    /// Gives a document of an earlier version today's shape.
-    const UPGRADE: Upgrade = |_| {};
 }
 
 /// Where figures come from.
@@ -72,7 +70,7 @@ pub fn folder() -> PathBuf {
 
 /// The format of a document.
 pub(crate) const fn format_of<T: Document>() -> Format {
-    Format::new(T::SCHEMA, T::UPGRADE)
+    Format::new(T::SCHEMA)
 }
 
 /// Checks that a file for output is no document of a later version of `T`.

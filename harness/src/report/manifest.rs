@@ -9,11 +9,10 @@ use std::io::{self, Read as _};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use regatta_scenario::document::format::{Earlier, Format};
-use regatta_scenario::document::{Figures, ScenarioResult, revision};
+use regatta_scenario::document::format::Format;
+use regatta_scenario::document::{ScenarioResult, revision};
 use regatta_text::{files, name_text};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::json;
 use crate::run::RunReport;
@@ -22,7 +21,7 @@ use crate::run::RunReport;
 pub(crate) const MANIFEST: &str = "run.json";
 
 const SCHEMA: &str = "regatta.failure/5";
-const FORMAT: Format = Format::new(SCHEMA, upgrade);
+const FORMAT: Format = Format::new(SCHEMA);
 /// How much of the program is read to identify its build.
 const HEAD_BYTES: u64 = 64 << 10;
 
@@ -163,18 +162,6 @@ fn build() -> Option<String> {
     let mut head = Vec::new();
     program.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
     Some(format!("{length:x}-{:08x}", crc32fast::hash(&head)))
-}
-
-/// Version 1 has two shapes. The second lacks only optional fields; the first has a part of the result at its top.
-fn upgrade(manifest: &mut Earlier<'_>) {
-    let outcome = manifest.get("/outcome").clone();
-    if let Some(what) = manifest.take("/finding").filter(|what| !what.is_null()) {
-        manifest.set("/run/findings", json!([{ "outcome": outcome, "what": what, "message": "" }]));
-    }
-    for field in ["file", "cell", "world", "seed", "outcome", "digest"] {
-        manifest.rename(&format!("/{field}"), &format!("/run/{field}"));
-    }
-    manifest.each("/run/figures", Figures::upgrade);
 }
 
 /// The relative path from the folder of a run, which need not exist yet, to the folder of a file.

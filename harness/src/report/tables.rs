@@ -5,9 +5,7 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{
-    Detection, Figures, P95_US, RequestTimes, SATURATION_RATE, interval_ends, time_text,
-};
+use regatta_scenario::document::{Detection, Figures, interval_ends, time_text};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -25,6 +23,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     let shown = knee.unwrap_or(load);
     let what = if load.model == "flood" { "messages" } else { "replies" };
     let rate = format!("{} {what}/s", grouped(shown.rate.round() as u64));
+    let datagrams = load.datagrams_per_message.filter(|count| *count > 0.0);
 
     let mut summary = match load.rate_margin {
         Some(margin) => {
@@ -32,7 +31,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
             let [low, high] = [low.floor(), high.ceil()].map(|end| grouped(end as u64));
             let steady = format!(
                 "p99 {} over {:.0} s",
-                time_text(load.p99_us),
+                time_or_dash(load.p99_us),
                 load.requests as f64 / load.offered_rate
             );
             format!("{rate} ± {:.1} % ({low} to {high}), {steady}", margin * 100.0)
@@ -40,16 +39,13 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         None if knee.is_some() => format!("{rate} at the knee"),
         // Closed loads of messages do not read the exact clock of a simulation. Those through a client may send no datagram.
         _ if world == World::Sim
-            && (load.offered_rate > 0.0 || load.datagrams_per_message == 0.0 && load.p50_us >= 1.0) =>
+            && (load.offered_rate > 0.0 || datagrams.is_none() && load.p50_us >= Some(1.0)) =>
         {
             format!("{} at {rate}, in virtual time", median_and_p99(load))
         }
         _ if world == World::Sim => {
-            format!(
-                "{} {what}, {:.2} datagrams per message",
-                grouped(load.replies),
-                load.datagrams_per_message
-            )
+            let cost = load.datagrams_per_message.map(|count| format!(", {count:.2} datagrams per message"));
+            format!("{} {what}{}", grouped(load.replies), cost.unwrap_or_default())
         }
         None if shown.is_latency() => {
             format!("{} at {rate}", median_and_p99(shown))
@@ -57,7 +53,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         None if load.model == "flood" => format!("{rate}, one way"),
         None => format!("{rate} with {} in flight", grouped(shown.in_flight)),
     };
-    if let Some(saturation) = load.get(SATURATION_RATE) {
+    if let Some(saturation) = load.saturation_rate {
         summary.push_str(&format!(", saturation at {}/s", grouped(saturation.round() as u64)));
     }
     if load.errors > 0 {
@@ -73,7 +69,7 @@ pub(super) fn load_counts(load: &Figures) -> String {
 
 /// A line for each named request of a load.
 pub(super) fn named_requests(load: &Figures, has_times: bool) -> Vec<String> {
-    let requests = RequestTimes::read(&load.log);
+    let requests = &load.breakdown.requests;
     let width = requests.percentiles().map(|(name, ..)| name.len()).max().unwrap_or(0);
     let lines = requests.percentiles().map(|(name, times, lost)| {
         let [p50, p99] = [times.p50_us, times.p99_us].map(time_text);
@@ -180,8 +176,8 @@ fn table(head: &[&[&str]], groups: Vec<(&str, &str, Vec<Row>)>) -> Vec<Line> {
 
 fn cells(name: &str, step: &Figures) -> Vec<String> {
     let is_one_way = step.model == "flood";
-    let times = ["p50_us", "p90_us", P95_US, "p99_us", "p999_us", "max_us"]
-        .map(|name| step.get(name).filter(|_| !is_one_way).map_or("-".to_owned(), time_text));
+    let times =
+        [step.p50_us, step.p90_us, step.p95_us, step.p99_us, step.p999_us, step.max_us].map(time_or_dash);
     let offered = match step.offered_rate {
         _ if is_one_way => "-".to_owned(),
         0.0 => format!("{} in flight", step.in_flight),
@@ -239,7 +235,11 @@ fn detection_cells(title: &str, detection: &Detection) -> Vec<String> {
 }
 
 fn median_and_p99(load: &Figures) -> String {
-    format!("median {}, p99 {}", time_text(load.p50_us), time_text(load.p99_us))
+    format!("median {}, p99 {}", time_or_dash(load.p50_us), time_or_dash(load.p99_us))
+}
+
+fn time_or_dash(us: Option<f64>) -> String {
+    us.map_or("-".to_owned(), time_text)
 }
 
 /// A number in groups of three digits: `1 024 000`.
@@ -267,9 +267,9 @@ mod tests {
             in_flight,
             rate: 12_345.0,
             replies: 2_000,
-            p50_us: 54.0,
-            p99_us: 1_099.0,
-            datagrams_per_message: 0.5,
+            p50_us: Some(54.0),
+            p99_us: Some(1_099.0),
+            datagrams_per_message: Some(0.5),
             ..Figures::default()
         };
         let summary = |load: Figures| load_summary(&load, World::Inproc);

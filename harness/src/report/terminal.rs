@@ -307,7 +307,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         if let Some(loss) = load.loss() {
             writeln!(self.out, "{INDENT}    {}  {loss}{note}", self.out.paint("lost", Style::new().yellow()));
         }
-        for (kind, count) in load.failures().by_count() {
+        for (kind, count) in load.breakdown.failures.by_count() {
             writeln!(self.out, "{INDENT}          {count} × {}", name_text(kind));
         }
     }
@@ -364,7 +364,8 @@ impl<'a, 'o> Reporter<'a, 'o> {
         for load in &runs[0].scenario.loads {
             let figures = runs.iter().flat_map(|run| &run.figures).filter(|(id, _)| *id == load.id);
             let mut figures: Vec<&Figures> = figures.map(|(_, figures)| figures).collect();
-            let rank = |load: &Figures| if load.is_latency() { load.p50_us } else { load.rate };
+            let rank =
+                |load: &Figures| if load.is_latency() { load.p50_us.unwrap_or_default() } else { load.rate };
             figures.sort_by(|one, other| rank(one).total_cmp(&rank(other)));
             if let Some(median) = figures.get(figures.len() / 2) {
                 self.load(

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::mem::take;
 
 use regatta_node::history::{Event, EventKind, line_time};
+use regatta_scenario::document::Finding;
 use regatta_scenario::document::evidence::{CheckResult, Evidence};
-use regatta_scenario::document::{Failures, Finding};
 use regatta_scenario::secrets::Secrets;
 use serde_json::Value;
 
@@ -43,7 +43,8 @@ pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
         wait.waits_for = name(secrets, &wait.waits_for);
     }
     for (_, figures) in &mut report.figures {
-        figures.log = Failures::reworded(&figures.log, |kind| secrets.hidden_in_sentence(kind));
+        figures.breakdown.failures.reword(|kind| secrets.hidden_in_sentence(kind));
+        figures.breakdown.hindrances.reword(|kind| secrets.hidden_in_sentence(kind));
     }
     report.evidence.iter_mut().for_each(|evidence| hide_in_evidence(secrets, evidence));
 

@@ -104,6 +104,9 @@ struct Sender {
 
 impl Sender {
     async fn run(mut self) -> Trial {
+        // Several receivers reply in any order.
+        self.measurement.trial.figures.out_of_order = (self.receivers.len() == 1).then_some(0);
+
         let in_flight = self.rounds.len() as u64;
         let mut waiting: u64 = 0;
         for number in 0..in_flight {
@@ -123,9 +126,9 @@ impl Sender {
             if round.left > 0 {
                 continue;
             }
-            // Several receivers reply in any order.
-            let is_late = self.receivers.len() == 1 && round.turn < self.latest;
-            self.measurement.trial.figures.out_of_order += u64::from(is_late);
+            if let Some(out_of_order) = &mut self.measurement.trial.figures.out_of_order {
+                *out_of_order += u64::from(round.turn < self.latest);
+            }
             self.latest = self.latest.max(round.turn);
             waiting -= 1;
             self.measurement.record(round.started, now);

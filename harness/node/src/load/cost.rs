@@ -41,14 +41,15 @@ impl Reading {
         let (now, messages) = (Self::now(from), messages.max(1) as f64);
         let each = |(now, then): (u64, u64)| now.saturating_sub(then) as f64 / messages;
         let socket = now.socket.zip(self.socket);
-        figures.cpu_us_per_message = (now.cpu_us - self.cpu_us) / messages;
-        figures.context_switches_per_message = (now.context_switches - self.context_switches) / messages;
+        figures.cpu_us_per_message = Some((now.cpu_us - self.cpu_us) / messages);
+        figures.context_switches_per_message =
+            Some((now.context_switches - self.context_switches) / messages);
         figures.allocations_per_message = now.allocations.zip(self.allocations).map(each);
-        figures.rss_peak_mib = uncounted(resident_peak_kib) as f64 / 1024.0;
+        figures.rss_peak_mib = Some(uncounted(resident_peak_kib) as f64 / 1024.0);
 
         // A client may have sockets of its own. The datagrams are then only heartbeats, which are no cost of a request.
         if load.round.requests().is_none() || now.signals_received > self.signals_received {
-            figures.datagrams_per_message = (now.datagrams - self.datagrams) / messages;
+            figures.datagrams_per_message = Some((now.datagrams - self.datagrams) / messages);
             figures.bytes_per_message = socket.map(|(now, then)| each((now.bytes, then.bytes)));
             figures.socket_calls_per_message = socket.map(|(now, then)| each((now.calls, then.calls)));
         }

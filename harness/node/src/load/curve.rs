@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
+use regatta_scenario::document::Figures;
 use regatta_scenario::document::lost::LOST;
-use regatta_scenario::document::{Figures, SATURATION_RATE};
 use regatta_scenario::model::Load;
 
 use super::error::LoadError;
@@ -56,7 +56,8 @@ pub(super) async fn run(
             .add("curve without a step that meets the goal, whose figures are those of its lowest step");
     }
     // A closed load has no bursts, so it would always be the knee.
-    let points: Vec<_> = trials.iter().map(|trial| (trial.figures.rate, trial.figures.mean_us)).collect();
+    let points: Vec<_> =
+        trials.iter().map(|trial| (trial.figures.rate, trial.figures.mean_us.unwrap_or(LOST))).collect();
     trials.push(saturated);
 
     let mut figures = reported.report(load, &trials)?;
@@ -64,7 +65,7 @@ pub(super) async fn run(
         figures.rate = 0.0;
     }
     figures.knee = knee(&points);
-    figures.set(SATURATION_RATE, saturation);
+    figures.saturation_rate = Some(saturation);
     Ok(figures)
 }
 

@@ -88,7 +88,7 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid, tally: &Tally) -> R
         requests,
         replies,
         errors: requests.saturating_sub(replies) + failed,
-        out_of_order: tally.lock().out_of_order,
+        out_of_order: Some(tally.lock().out_of_order),
         rate: counted as f64 / elapsed.as_secs_f64(),
         ..Figures::default()
     };

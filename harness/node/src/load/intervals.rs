@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use regatta_os::allocation::uncounted;
-use regatta_scenario::document::{write_log, write_lost};
+use regatta_scenario::document::write_log;
 use regatta_scenario::model::{INTERVAL_MIN, INTERVALS_MAX};
 
 /// The longest time that is recorded; longer ones count as this.
@@ -133,8 +133,12 @@ impl IntervalHistograms {
     pub(super) fn log(&self, id: &str) -> String {
         let histograms: Vec<_> = self.intervals.iter().map(|times| merged([times])).collect();
         let lines = (0..).zip(&histograms);
-        let log = write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)));
-        log + &write_lost(self.lost.iter().map(|(index, count)| (self.interval * *index as u32, *count)))
+        write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)))
+    }
+
+    /// The lost requests, by the start of their interval.
+    pub(super) fn lost(&self) -> BTreeMap<Duration, u64> {
+        self.lost.iter().map(|(index, count)| (self.interval * *index as u32, *count)).collect()
     }
 }
 
@@ -152,7 +156,7 @@ fn merged<'a>(intervals: impl IntoIterator<Item = &'a Times>) -> Histogram<u64> 
 
 #[cfg(test)]
 mod tests {
-    use regatta_scenario::document::{merge, read_log, read_lost};
+    use regatta_scenario::document::{merge, read_log};
 
     use super::*;
 
@@ -196,6 +200,6 @@ mod tests {
         all.append(&one);
 
         let expected = [(Duration::from_millis(100), 2), (Duration::from_millis(300), 1)];
-        assert_eq!(read_lost(&all.log("l")), expected.into());
+        assert_eq!(all.lost(), expected.into());
     }
 }

@@ -9,6 +9,7 @@
 //! A request is a message of the runtime, or else it goes through a client (`requests`).
 
 mod closed;
+mod combine;
 mod cost;
 mod curve;
 mod error;
@@ -21,6 +22,7 @@ mod open_messages;
 mod operations;
 mod pacing;
 mod payload;
+mod reply;
 mod requests;
 mod run;
 mod saturation;
@@ -36,6 +38,7 @@ mod trial;
 pub(crate) use error::LoadError;
 pub(crate) use meter::Meter;
 pub use nodes::merge_nodes;
+pub use reply::LoadReply;
 pub(crate) use requests::{LoadStates, Requester};
 pub use requests::{RequestTotal, RequestTotals, WrongBody};
 pub(crate) use run::run;

@@ -226,8 +226,9 @@ pub(super) async fn run(
     figures.requests = requests;
     figures.errors = requests.saturating_sub(figures.replies);
     figures.offered_rate = requests as f64 / offer.length.as_secs_f64().max(f64::MIN_POSITIVE);
-    figures.service_p99_us = Percentiles::of(&service, figures.errors).p99_us;
-    (figures.send_delay_p99_us, figures.send_delay_max_us) = (delays.p99_us, delays.max_us);
+    figures.service_p99_us = Some(Percentiles::of(&service, figures.errors).p99_us);
+    figures.send_delay_p99_us = Some(delays.p99_us);
+    figures.send_delay_max_us = Some(delays.max_us);
     Ok(trial.finish())
 }
 
@@ -247,7 +248,7 @@ pub(super) fn punctual(trial: &Trial) -> Result<(), LoadError> {
         let share = share_later_than(trial, allowed);
         // Late requests may take half of the places above the quantile.
         if share > (1.0 - quantile) / 2.0 {
-            let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us / 1e6);
+            let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us.unwrap_or_default() / 1e6);
             return Err(LoadError::Late { share, allowed, worst });
         }
     }

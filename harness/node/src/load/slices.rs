@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use regatta_scenario::document::Figures;
 use regatta_scenario::model::Load;
 
+use super::combine::set_costs;
 use super::error::LoadError;
 use super::trial::Trial;
 
@@ -42,22 +43,8 @@ fn merge(load: &Load, slices: &[Trial]) -> Result<Figures, LoadError> {
             all.elapsed += load.amount.length();
         }
     }
-    let replies = all.figures.replies.max(1) as f64;
     let measured: Vec<_> = slices.iter().map(|slice| &slice.figures).filter(|it| it.replies > 0).collect();
-    let mean = |of: fn(&Figures) -> Option<f64>| -> Option<f64> {
-        let weighted = measured.iter().map(|slice| Some(of(slice)? * slice.replies as f64));
-        Some(weighted.sum::<Option<f64>>()? / replies)
-    };
-    all.figures = Figures {
-        cpu_us_per_message: mean(|of| Some(of.cpu_us_per_message)).unwrap_or_default(),
-        context_switches_per_message: mean(|of| Some(of.context_switches_per_message)).unwrap_or_default(),
-        datagrams_per_message: mean(|of| Some(of.datagrams_per_message)).unwrap_or_default(),
-        bytes_per_message: mean(|of| of.bytes_per_message),
-        socket_calls_per_message: mean(|of| of.socket_calls_per_message),
-        allocations_per_message: mean(|of| of.allocations_per_message),
-        rss_peak_mib: slices.iter().map(|slice| slice.figures.rss_peak_mib).fold(0.0, f64::max),
-        ..all.figures
-    };
+    set_costs(&mut all.figures, &measured);
     all.finish().report(load, &[])
 }
 
@@ -65,7 +52,6 @@ fn merge(load: &Load, slices: &[Trial]) -> Result<Figures, LoadError> {
 mod tests {
     use std::time::Duration;
 
-    use regatta_scenario::document::read_log;
     use regatta_scenario::model::LoadModel;
 
     use super::super::tests::load as of_model;
@@ -80,7 +66,7 @@ mod tests {
         (0..replies).for_each(|_| trial.times.record(Duration::ZERO, took_us * 1_000));
         trial.elapsed = Duration::from_secs_f64(replies as f64 / rate);
         (trial.figures.requests, trial.figures.replies) = (replies, replies);
-        trial.figures.cpu_us_per_message = took_us as f64;
+        trial.figures.cpu_us_per_message = Some(took_us as f64);
         trial.figures.allocations_per_message = allocations;
         trial
     }
@@ -93,10 +79,10 @@ mod tests {
         assert_eq!((whole.replies, whole.count), (400, 400));
         assert!((whole.rate - 400.0 / 1.1).abs() < 1e-6, "{}", whole.rate);
         // Not the mean of both medians.
-        assert!((whole.p50_us - 50.0).abs() < 0.1, "{}", whole.p50_us);
-        assert!((whole.cpu_us_per_message - 40.0).abs() < 1e-9);
+        assert!(whole.p50_us.is_some_and(|us| (us - 50.0).abs() < 0.1), "{:?}", whole.p50_us);
+        assert!(whole.cpu_us_per_message.is_some_and(|us| (us - 40.0).abs() < 1e-9));
         assert_eq!(whole.allocations_per_message, Some(2.5));
-        let begun: Vec<_> = read_log(&whole.log).expect("a log").iter().map(|one| one.begun).collect();
+        let begun: Vec<_> = whole.breakdown.intervals().expect("a log").iter().map(|one| one.begun).collect();
         assert_eq!(begun, [Duration::ZERO, Duration::from_millis(100)]);
     }
 

@@ -95,7 +95,7 @@ async fn a_server_pause_shows_in_the_open_p99_and_not_in_the_closed_one() {
     assert!(open.whole.value_at_quantile(0.99) >= half, "{}", open.whole.value_at_quantile(0.99));
     assert!(closed.whole.value_at_quantile(0.99) < half, "{}", closed.whole.value_at_quantile(0.99));
     // From the actual sending it is the same here: nothing kept the generator from sending in time.
-    assert!(open.figures.service_p99_us >= half as f64 / 1e3);
+    assert!(open.figures.service_p99_us >= Some(half as f64 / 1e3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -185,7 +185,8 @@ async fn an_open_load_of_mixed_sizes_answers_what_it_offers() {
     assert_eq!((figures.errors, figures.replies), (0, figures.requests));
     // A thousand on average; four standard deviations of a Poisson process.
     assert!((875..1_125).contains(&figures.requests), "{}", figures.requests);
-    assert!(figures.log.lines().count() >= 10, "an interval each 100 ms: {}", figures.log);
+    let log = &figures.breakdown.histograms;
+    assert!(log.lines().count() >= 10, "an interval each 100 ms: {log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

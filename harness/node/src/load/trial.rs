@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{Failures, Figures, Hindrances, P95_US, Percentiles, RequestTimes};
+use regatta_scenario::document::{Breakdown, Failures, Figures, Hindrances, Percentiles, RequestTimes};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
+use super::combine::sum;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
@@ -80,7 +81,7 @@ impl Trial {
         self.figures.requests += other.figures.requests;
         self.figures.replies += other.figures.replies;
         self.figures.errors += other.figures.errors;
-        self.figures.out_of_order += other.figures.out_of_order;
+        self.figures.out_of_order = sum([self.figures.out_of_order, other.figures.out_of_order]);
         self.named.add_all(&other.named);
         self.failures.add_all(&other.failures);
         self.hindrances.add_all(&other.hindrances);
@@ -94,9 +95,7 @@ impl Trial {
         if !self.elapsed.is_zero() {
             self.figures.rate = self.figures.replies as f64 / self.elapsed.as_secs_f64();
         }
-        let times = Percentiles::of(&self.whole, self.figures.errors);
-        self.figures = self.figures.with_times(times);
-        self.figures.set(P95_US, Percentiles::at(&self.whole, self.figures.errors, 950));
+        self.figures.set_times(&self.whole);
         self
     }
 
@@ -110,7 +109,7 @@ impl Trial {
             && goal.response_p99.is_none_or(|most| p99_us <= most.as_nanos() as f64 / 1e3)
     }
 
-    /// The figures with the interval log, and with all trials as steps if there are several.
+    /// The figures with their breakdown, and with all trials as steps if there are several.
     ///
     /// # Errors
     /// There was no reply, or the client was at its limits.
@@ -121,12 +120,15 @@ impl Trial {
         }
         let steps = if trials.len() > 1 { trials } else { &[] };
         let steps = steps.iter().map(|trial| trial.figures.clone()).collect();
-        let log = self.times.log(&load.id)
-            + &self.named.log()
-            + &self.failures.log()
-            + &self.hindrances.log()
-            + &self.figures.log;
-        Ok(Figures { log, steps, ..self.figures.clone() })
+        let breakdown = Breakdown {
+            histograms: self.times.log(&load.id),
+            lost: self.times.lost(),
+            requests: self.named.clone(),
+            failures: self.failures.clone(),
+            hindrances: self.hindrances.clone(),
+            usage: Vec::new(),
+        };
+        Ok(Figures { breakdown, steps, ..self.figures.clone() })
     }
 
     /// Checks that no request has failed for a lack of ports or files. Such a loss is not the service's.
@@ -164,10 +166,10 @@ pub(super) fn best(load: &Load, trials: &[Trial]) -> Result<Figures, LoadError> 
         // No rate reached the goal.
         figures.rate = 0.0;
     }
-    let sum = |of: fn(&Figures) -> u64| trials.iter().map(|trial| of(&trial.figures)).sum();
-    figures.requests = sum(|of| of.requests);
-    figures.replies = sum(|of| of.replies);
-    figures.errors = sum(|of| of.errors);
+    let total = |of: fn(&Figures) -> u64| trials.iter().map(|trial| of(&trial.figures)).sum();
+    figures.requests = total(|of| of.requests);
+    figures.replies = total(|of| of.replies);
+    figures.errors = total(|of| of.errors);
     Ok(figures)
 }
 

@@ -68,7 +68,7 @@ pub enum NodeCommand {
     /// Answer a query about this node, with all rights. Replies a `QueryAnswer`.
     Query(Query),
     /// Run the load of the scenario with this index, to these processes; the first of them has this label.
-    /// Replies [`Figures`](regatta_scenario::document::Figures).
+    /// Replies a [`LoadReply`](crate::load::LoadReply), or nothing before the last slice.
     Load { load: usize, to: Vec<Pid>, label: String },
     /// Replies the [`RequestTotals`](crate::load::RequestTotals) of the load with this id.
     RequestTotals { load: String },

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{
-    self, Failures, Figures, Hindrances, Interval, NodeUsage, Percentiles, ScenarioResult, Stretch, Timeline,
-    read_log, read_lost,
-};
+use regatta_scenario::document::{self, Figures, Interval, Percentiles, ScenarioResult, Stretch, Timeline};
 
 use super::{CORES, FAILED, HINDERED, LoadResult, MEMORY_KIB, Moment, P95, Spread};
 
@@ -34,15 +31,14 @@ fn result(mut rounds: Vec<Round<'_>>) -> LoadResult {
     rounds.sort_by(|(.., a), (.., b)| a.rate.total_cmp(&b.rate));
     // The figures do not depend on the logs: one that cannot be read only leaves charts out.
     let logs: Vec<Vec<Interval>> =
-        rounds.iter().map(|(.., figures)| read_log(&figures.log).unwrap_or_default()).collect();
+        rounds.iter().map(|(.., figures)| figures.breakdown.intervals().unwrap_or_default()).collect();
     let times = document::merge(logs.iter().flatten());
     let lost: u64 = rounds.iter().map(|(.., figures)| figures.lost()).sum();
 
     let middle = rounds.len() / 2;
     let (run, load, figures) = rounds[middle];
-    let lost_by_interval = read_lost(&figures.log);
     let moment = |Interval { begun, length, times }: &Interval| {
-        let lost = lost_by_interval.get(begun).copied().unwrap_or(0);
+        let lost = figures.breakdown.lost.get(begun).copied().unwrap_or(0);
         let at_s = (*begun + *length / 2).as_secs_f64();
         (!times.is_empty() || lost > 0).then(|| Moment { at_s, times: Percentiles::of(times, lost) })
     };
@@ -70,17 +66,17 @@ fn spreads(rounds: &[Round<'_>]) -> BTreeMap<String, Spread> {
     for (name, value) in rounds.iter().flat_map(|(.., figures)| figures.numbers()) {
         values.entry(name).or_default().push(value);
     }
-    let failures: Vec<_> = rounds.iter().map(|(.., figures)| figures.failures()).collect();
-    for (kind, count) in failures.iter().flat_map(Failures::by_count) {
-        values.entry(format!("{FAILED}{kind}")).or_default().push(count as f64);
-    }
-    let hindrances: Vec<_> = rounds.iter().map(|(.., figures)| Hindrances::read(&figures.log)).collect();
-    for (kind, count) in hindrances.iter().flat_map(Hindrances::by_count) {
-        values.entry(format!("{HINDERED}{kind}")).or_default().push(count as f64);
-    }
-    for usage in rounds.iter().flat_map(|(.., figures)| NodeUsage::read(&figures.log)) {
-        values.entry(format!("{CORES}{}", usage.node)).or_default().push(usage.cores);
-        values.entry(format!("{MEMORY_KIB}{}", usage.node)).or_default().push(usage.memory_kib as f64);
+    for breakdown in rounds.iter().map(|(.., figures)| &figures.breakdown) {
+        for (kind, count) in breakdown.failures.by_count() {
+            values.entry(format!("{FAILED}{kind}")).or_default().push(count as f64);
+        }
+        for (kind, count) in breakdown.hindrances.by_count() {
+            values.entry(format!("{HINDERED}{kind}")).or_default().push(count as f64);
+        }
+        for usage in &breakdown.usage {
+            values.entry(format!("{CORES}{}", usage.node)).or_default().push(usage.cores);
+            values.entry(format!("{MEMORY_KIB}{}", usage.node)).or_default().push(usage.memory_kib as f64);
+        }
     }
     for (_, counts) in
         values.iter_mut().filter(|(name, _)| name.starts_with(FAILED) || name.starts_with(HINDERED))
@@ -128,7 +124,7 @@ mod tests {
     use std::time::Duration;
 
     use regatta_scenario::document::lost::LOST;
-    use regatta_scenario::document::{write_log, write_lost};
+    use regatta_scenario::document::write_log;
 
     use super::*;
 
@@ -142,9 +138,15 @@ mod tests {
         for (ns, count) in responses {
             times.record_n(*ns, *count).expect("in bounds");
         }
-        let log = write_log("latency", [(Duration::ZERO, Duration::from_secs(1), &times)]);
-        let figures =
-            Figures { model: "closed".to_owned(), rate, p50_us, done: true, log, ..Figures::default() };
+        let mut figures = Figures {
+            model: "closed".to_owned(),
+            rate,
+            p50_us: Some(p50_us),
+            done: true,
+            ..Figures::default()
+        };
+        figures.breakdown.histograms =
+            write_log("latency", [(Duration::ZERO, Duration::from_secs(1), &times)]);
         ScenarioResult {
             name: "load/latency".to_owned(),
             world: "inproc".to_owned(),
@@ -170,7 +172,7 @@ mod tests {
     #[test]
     fn a_hindrance_counts_as_zero_in_the_rounds_without_it() {
         let mut rounds = [(); 3].map(|()| run(1.0, 1.0, &[]));
-        rounds[0].figures.get_mut("latency").expect("the load").log += "#Hindered=4,held back\n";
+        rounds[0].figures.get_mut("latency").expect("the load").breakdown.hindrances.add_many("held back", 4);
 
         let counts = Spread { median: 0.0, min: 0.0, max: 4.0 };
         assert_eq!(merge(&rounds)[0].hindrances().collect::<Vec<_>>(), [("held back", &counts)]);
@@ -212,7 +214,7 @@ mod tests {
         let mut lossy = run(2.0, 1.0, &[(1_000, 800)]);
         let figures = lossy.figures.get_mut("latency").expect("the load");
         figures.errors = 200;
-        figures.log += &write_lost([(Duration::ZERO, 200)]);
+        figures.breakdown.add_lost(Duration::ZERO, 200);
 
         let merged = merge(&[run(1.0, 1.0, &[(1_000, 1_000)]), lossy]).remove(0);
         let times = merged.times.expect("response times");

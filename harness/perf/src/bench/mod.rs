@@ -23,12 +23,11 @@ mod url;
 
 use std::collections::BTreeMap;
 
-use regatta_scenario::document::format::Upgrade;
 use regatta_scenario::document::{
-    Figures, FiguresJson, MARGINS, P95_US, Percentiles, RequestTimes, Stall, Stretch, interval_ends, lost,
+    Figures, MARGINS, P95_US, Percentiles, RequestTimes, Stall, Stretch, interval_ends, lost,
 };
 use regatta_scenario::exit;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::results::{Document, Origin};
 use crate::stats::median;
@@ -78,7 +77,6 @@ impl Benchmark {
 
 impl Document for Benchmark {
     const SCHEMA: &'static str = "regatta.bench/4";
-    const UPGRADE: Upgrade = crate::upgrade::benchmark;
 }
 
 /// One load of one matrix cell, over all rounds.
@@ -112,19 +110,9 @@ pub struct LoadResult {
     /// Faults during that round, in seconds from the start of the measurement.
     pub faults: Vec<Stretch>,
     /// The rates or numbers in flight that a search or curve tried in that round.
-    #[serde(serialize_with = "write_steps", deserialize_with = "read_steps")]
-    #[cfg_attr(test, schemars(with = "Vec<FiguresJson>"))]
     pub steps: Vec<Figures>,
     /// The index in `steps` of the knee of a curve.
     pub knee: Option<usize>,
-}
-
-fn write_steps<S: Serializer>(steps: &[Figures], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(steps.iter().cloned().map(FiguresJson))
-}
-
-fn read_steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Figures>, D::Error> {
-    Ok(Vec::<FiguresJson>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
 }
 
 /// A figure over the rounds.

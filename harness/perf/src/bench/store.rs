@@ -56,10 +56,10 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     for (round, run) in &measurement.runs {
         let mut run = run.clone();
         for (load, figures) in &mut run.figures {
-            let log = figures.take_log();
-            if !log.is_empty() {
+            let breakdown = std::mem::take(&mut figures.breakdown);
+            if !breakdown.is_empty() {
                 let path = format!("hlog/{}.{round}.hlog", log_name(&run.name, &run.cell, load));
-                write_text(&folder.join(path), &log)?;
+                write_text(&folder.join(path), &breakdown.to_string())?;
             }
         }
         lines.push(serde_json::json!({ "round": round, "run": run }));
@@ -141,7 +141,8 @@ mod tests {
     use crate::trial::Health;
 
     fn measurement() -> Measurement {
-        let figures = Figures { model: "closed".to_owned(), log: "#log".to_owned(), ..Figures::default() };
+        let mut figures = Figures { model: "closed".to_owned(), ..Figures::default() };
+        figures.breakdown.histograms = "#log".to_owned();
         let run = ScenarioResult {
             name: "load/latency".to_owned(),
             figures: [("latency".to_owned(), figures)].into(),

@@ -203,7 +203,7 @@ impl Benchmark {
                 "{} has its knee at {}/s, with a p99 of {}",
                 load.title(),
                 figure(knee.rate),
-                time_text(knee.p99_us)
+                time_or_dash(knee.p99_us)
             );
             Some(Note::new(Status::Neutral, text))
         }));
@@ -354,17 +354,17 @@ fn steps_chart(load: &LoadResult) -> Chart {
             in_flight => format!("{in_flight} in flight"),
         };
         let rate = figure(step.rate);
-        let [p50, p99] = [step.p50_us, step.p99_us].map(time_text);
+        let [p50, p99] = [step.p50_us, step.p99_us].map(time_or_dash);
         format!("{offered}: {rate}/s, p50 {p50}, p99 {p99}, {} errors", step.errors)
     };
-    let line = |name: &str, of: fn(&Figures) -> f64| {
-        let points = steps.iter().map(|step| (step.rate, of(step), describe(step))).collect();
+    let line = |name: &str, of: fn(&Figures) -> Option<f64>| {
+        let points = steps.iter().filter_map(|step| Some((step.rate, of(step)?, describe(step)))).collect();
         Line::new(name, if is_search { LineStyle::Dots } else { LineStyle::Dotted }, points)
     };
     let lines = vec![line("p50", |step| step.p50_us), line("p99", |step| step.p99_us)];
     let saturation = load.median(SATURATION_RATE);
     let rates = ("replies a second", Scale::from_zero(steps.iter().map(|step| step.rate).chain(saturation)));
-    let times = (TIME_AXIS, Scale::log(steps.iter().flat_map(|step| [step.p50_us, step.p99_us])));
+    let times = (TIME_AXIS, Scale::log(steps.iter().flat_map(|step| [step.p50_us, step.p99_us]).flatten()));
     let mut chart = Chart::new(format!("{} ({})", load.title(), how(load)), rates, times, lines);
     if let Some(knee) = load.knee.and_then(|index| load.steps.get(index)) {
         let name = format!("knee, {}/s", short(knee.rate));

@@ -1,6 +1,6 @@
 //! The answers and the lost requests of a load over time. They come from its interval log, which a stored benchmark keeps apart.
 
-use regatta_scenario::document::{Figures, Interval, read_log, read_lost};
+use regatta_scenario::document::{Figures, Interval};
 
 use super::benchmark::fault_spans;
 use super::{Chart, Line, LineStyle, Report, Scale, Section};
@@ -33,8 +33,8 @@ impl Measurement {
 }
 
 fn chart(load: &LoadResult, round: &Figures) -> Option<Chart> {
-    let intervals = read_log(&round.log).ok().filter(|intervals| intervals.len() > 1)?;
-    let lost = read_lost(&round.log);
+    let intervals = round.breakdown.intervals().ok().filter(|intervals| intervals.len() > 1)?;
+    let lost = &round.breakdown.lost;
     let line = |name: &str, count: &dyn Fn(&Interval) -> u64| {
         let point = |interval: &Interval| {
             let middle = interval.begun + interval.length / 2;

@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
 use regatta_scenario::document::Machine;
-use regatta_scenario::document::format::Upgrade;
+use regatta_scenario::document::migration::EARLIER_RULE;
 use regatta_text::{exit, units};
 use serde::{Deserialize, Serialize};
 
 use super::Decisions;
 use crate::error::Error;
 use crate::results::{self, Document, Origin};
-use crate::upgrade;
 
 /// How many decisions a self-test makes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, Args)]
@@ -41,8 +40,6 @@ const DECISIONS_MAX: u64 = 1_000_000;
 const IDENTICAL: u64 = 40;
 /// The default of [`Plan::per_slowdown`].
 const PER_SLOWDOWN: u64 = 20;
-/// The entry of [`SelfTest::unsupported`] in the self-test of an earlier release.
-pub(crate) const EARLIER_RULE: &str = "today's rule, because this self-test is of an earlier release";
 
 /// The result of a self-test.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -75,7 +72,6 @@ pub struct SelfTest {
 
 impl Document for SelfTest {
     const SCHEMA: &'static str = "regatta.self-test/3";
-    const UPGRADE: Upgrade = upgrade::self_test;
 }
 
 /// How the gate judges one metric.

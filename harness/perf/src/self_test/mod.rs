@@ -21,7 +21,6 @@ mod run;
 mod slowdown;
 
 pub use decisions::Decisions;
-pub(crate) use document::EARLIER_RULE;
 pub use document::{AllSelfTests, MetricSelfTest, Plan, SelfTest, SlowdownResult};
 pub use log::Log;
 pub use run::{run, run_logged};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::value::{Value, list, map};
+use super::value::{Value, list, map, number, text};
 use super::variables;
 use crate::document::Figures;
 
@@ -51,7 +51,7 @@ impl Observation {
     /// The same, but each load that has no figures yet has 0 for all of them.
     pub(crate) fn with_zero_figures(&self) -> Self {
         let Some(Value::Map(loads)) = self.variable("loads") else { return self.clone() };
-        let zeros = Value::from(&serde_json::json!(Figures::default()));
+        let zeros = load_with(&Figures { out_of_order: Some(0), ..Figures::default() }, &Value::Float(0.0));
         let loads = loads.iter().map(|(id, load)| {
             // Until then, a load has only `done`.
             let is_pending = matches!(load, Value::Map(fields) if fields.len() == 1);
@@ -81,6 +81,27 @@ impl Observation {
     pub(super) fn variable(&self, name: &str) -> Option<&Value> {
         self.variables.get(name)
     }
+}
+
+/// A load that has figures, as an entry of `loads`.
+impl From<&Figures> for Value {
+    fn from(figures: &Figures) -> Self {
+        load_with(figures, &Self::Null)
+    }
+}
+
+/// `absent` stands for each figure that was not measured, unless that is a whole number.
+fn load_with(figures: &Figures, absent: &Value) -> Value {
+    let whole = |count: Option<u64>| count.map_or(Value::Null, number);
+    let about = [
+        ("model", text(&figures.model)),
+        ("done", Value::Bool(figures.done)),
+        ("knee", whole(figures.knee.map(|index| index as u64))),
+    ];
+    let counts = figures.counts().map(|(name, count)| (name, whole(count)));
+    let quantities =
+        figures.quantities().map(|(name, value)| (name, value.map_or_else(|| absent.clone(), Value::Float)));
+    map(about.into_iter().chain(counts).chain(quantities))
 }
 
 /// An entry of a map, to be changed. A map that is shared is copied first.

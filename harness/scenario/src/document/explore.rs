@@ -14,7 +14,7 @@ pub const SCHEMA: &str = "regatta.explore/4";
 /// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty. So are
 /// the `faults` and `fault_points` of versions 1 and 2, and what version 4 has added: known bugs, tolerated steps, the
 /// counts of checks, limits, untested faults, and the notes of findings.
-pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
+pub const FORMAT: Format = Format::new(SCHEMA);
 
 /// The whole document.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -1,54 +1,13 @@
-//! Why requests were lost, by kind. The counts are comments in the interval log of a load.
+//! Why requests were lost, by kind.
 
 use std::collections::BTreeMap;
 use std::fmt;
-
-use super::hindrances;
 
 /// The lost requests of a load, counted by their kind, such as `status 503` or `timeout`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Failures(BTreeMap<String, u64>);
 
 impl Failures {
-    /// The counts in an interval log.
-    #[must_use]
-    pub fn read(log: &str) -> Self {
-        Self::read_lines(log, LINE)
-    }
-
-    /// An interval log in which each kind has another wording.
-    #[must_use]
-    pub fn reworded(log: &str, change: impl Fn(&str) -> String) -> String {
-        let lines = log.split_inclusive('\n').map(|line| {
-            match line
-                .split_once(',')
-                .filter(|(start, _)| start.starts_with(LINE) || start.starts_with(hindrances::LINE))
-            {
-                Some((start, kind)) => format!("{start},{}", change(kind)),
-                None => line.to_owned(),
-            }
-        });
-        lines.collect()
-    }
-
-    pub(super) fn read_lines(log: &str, prefix: &str) -> Self {
-        let mut failures = Self::default();
-        for (count, kind) in log.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(',')) {
-            failures.add(kind, count.parse().unwrap_or(0));
-        }
-        failures
-    }
-
-    /// The lines that add the counts to an interval log.
-    #[must_use]
-    pub fn log(&self) -> String {
-        self.lines(LINE)
-    }
-
-    pub(super) fn lines(&self, prefix: &str) -> String {
-        self.0.iter().map(|(kind, count)| format!("{prefix}{count},{kind}\n")).collect()
-    }
-
     /// Counts failures of one kind. Its first 100 characters count, as one line. After 16 kinds, each further one is `other`.
     pub fn add(&mut self, kind: &str, count: u64) {
         if count == 0 {
@@ -77,10 +36,17 @@ impl Failures {
         }
     }
 
+    /// Gives each kind another wording.
+    pub fn reword(&mut self, change: impl Fn(&str) -> String) {
+        for (kind, count) in std::mem::take(&mut self.0) {
+            self.add(&change(&kind), count);
+        }
+    }
+
     /// Each kind with its count, the most frequent first.
     #[must_use]
     pub fn by_count(&self) -> Vec<(&str, u64)> {
-        let mut kinds: Vec<_> = self.0.iter().map(|(kind, count)| (kind.as_str(), *count)).collect();
+        let mut kinds: Vec<_> = self.by_kind().collect();
         kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         kinds
     }
@@ -89,6 +55,10 @@ impl Failures {
     #[must_use]
     pub fn total(&self) -> u64 {
         self.0.values().fold(0, |sum, count| sum.saturating_add(*count))
+    }
+
+    pub(super) fn by_kind(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.0.iter().map(|(kind, count)| (kind.as_str(), *count))
     }
 }
 
@@ -100,7 +70,6 @@ impl fmt::Display for Failures {
     }
 }
 
-const LINE: &str = "#Failed=";
 /// An error with a key or an address in its text would otherwise make a kind of each request.
 const KINDS_MAX: usize = 16;
 const OTHER: &str = "other";
@@ -112,12 +81,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_read_back_from_a_log_and_cannot_add_a_line_to_it() {
+    fn kinds_are_shown_on_one_line_and_the_most_frequent_first() {
         let mut failures = Failures::default();
         failures.add("timeout", 2);
         failures.add("no, thanks\n#Failed=9,forged", 5);
 
-        assert_eq!(Failures::read(&failures.log()), failures);
         assert_eq!(failures.to_string(), "5 × no, thanks #Failed=9,forged, 2 × timeout");
     }
 
@@ -127,6 +95,5 @@ mod tests {
         (0..100).for_each(|key| failures.add(&format!("key {key} is missing"), 1));
 
         assert_eq!((failures.by_count().len(), failures.total()), (KINDS_MAX + 1, 100));
-        assert_eq!(Failures::read(&failures.log()), failures);
     }
 }

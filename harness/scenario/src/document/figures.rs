@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use hdrhistogram::Histogram;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
-use super::format::Earlier;
-use super::lost::{self, Figure};
-use super::{Failures, Percentiles, merge, read_log};
+use super::{Breakdown, Percentiles, lost};
 
 /// The figures of a load, as conditions, reports and gates see them. Times are in microseconds, rates a second. A time that
 /// falls on a request without a reply is lost.
 ///
-/// A field that was not measured is 0. [`get`](Self::get) tells that apart from a measured 0, and has further figures.
+/// A figure that was not measured is absent, which is `null` in JSON.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default, transform = allow_absent))]
 pub struct Figures {
     /// The load's model: `closed`, `flood`, `search`, `open`, `ramp` or `curve`.
     pub model: String,
@@ -26,55 +26,63 @@ pub struct Figures {
     pub replies: u64,
     /// Requests without a reply; of a flood, messages that did not arrive.
     pub errors: u64,
+    /// Responses with an accepted status and a wrong body, warm-up included.
+    pub wrong_bodies: Option<f64>,
     /// Messages that arrived out of order; of a closed load with one receiver, replies.
-    pub out_of_order: u64,
+    pub out_of_order: Option<u64>,
     /// Messages in flight during the measurement; of a search, the number with the highest rate.
     pub in_flight: u64,
     /// Replies a second; of a flood, messages a second; of a search over rates, the rate that has held its goal.
     pub rate: f64,
     /// Scheduled requests a second; 0 for loads that send when a reply arrives.
     pub offered_rate: f64,
+    /// Of a curve or a search over rates: the most replies a second, whatever the response times.
+    pub saturation_rate: Option<f64>,
     /// Mean response time.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub mean_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub mean_us: Option<f64>,
     /// Median response time.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub p50_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub p50_us: Option<f64>,
     /// 90th percentile.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub p90_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub p90_us: Option<f64>,
+    /// 95th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub p95_us: Option<f64>,
     /// 99th percentile.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub p99_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub p99_us: Option<f64>,
     /// 99.9th percentile.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub p999_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub p999_us: Option<f64>,
     /// The longest response time.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub max_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub max_us: Option<f64>,
     /// Of an open load: 99th percentile of the service time, which counts from the actual sending. The response time
     /// counts from the scheduled one.
     #[serde(with = "lost")]
-    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
-    pub service_p99_us: f64,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<lost::Figure>"))]
+    pub service_p99_us: Option<f64>,
     /// Of an open load: 99th percentile of how late requests were sent because the load generator was late.
-    pub send_delay_p99_us: f64,
+    pub send_delay_p99_us: Option<f64>,
     /// The longest such delay.
-    pub send_delay_max_us: f64,
+    pub send_delay_max_us: Option<f64>,
     /// The number of recorded response times.
     pub count: u64,
     /// Processor time (user and system) per one-way message, of the measuring OS process.
-    pub cpu_us_per_message: f64,
+    pub cpu_us_per_message: Option<f64>,
     /// Context switches per one-way message, of the measuring OS process.
-    pub context_switches_per_message: f64,
+    pub context_switches_per_message: Option<f64>,
     /// UDP datagrams per one-way message that the sending node sent or received.
-    pub datagrams_per_message: f64,
+    pub datagrams_per_message: Option<f64>,
     /// Bytes of these datagrams per one-way message; `None` where the world's socket does not count them.
     pub bytes_per_message: Option<f64>,
     /// System calls of the sending node's socket per one-way message; `None` where the socket does not count them.
@@ -82,7 +90,7 @@ pub struct Figures {
     /// Allocations per one-way message; `None` unless the program counts them.
     pub allocations_per_message: Option<f64>,
     /// Peak resident memory of the OS process so far, in MiB.
-    pub rss_peak_mib: f64,
+    pub rss_peak_mib: Option<f64>,
     /// Of a search over rates: the 95 % interval of `rate` is `rate` divided and multiplied by 1 plus this share.
     pub rate_margin: Option<f64>,
     /// Of a search over rates: `rate` divided by the datagrams a second that a thread encrypts and sends to itself at
@@ -91,14 +99,18 @@ pub struct Figures {
     /// The margin of `normalized_rate`, as `rate_margin` is that of `rate`.
     pub normalized_rate_margin: Option<f64>,
     /// Response times by interval, in nanoseconds, as an HdrHistogram interval log. Results keep it in a separate file.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    #[cfg_attr(feature = "schema", schemars(default))]
-    pub log: String,
+    #[serde(rename = "log", skip_serializing_if = "Breakdown::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(default, with = "String"))]
+    pub breakdown: Breakdown,
     /// Of a curve: the index in `steps` of the knee, which has the highest ratio of throughput to response time.
     pub knee: Option<usize>,
     /// The figures for each number in flight, or rate, that was tried; without interval logs.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::FiguresJson>"))]
     pub steps: Vec<Figures>,
+    /// The figures of nodes and of named requests, whose names come from the scenario: `web.memory_mib`,
+    /// `request.login.p99_us`.
+    #[serde(flatten, serialize_with = "lost::serialize", deserialize_with = "only_figures")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Option<lost::Figure>>"))]
+    pub named: BTreeMap<String, f64>,
 }
 
 impl Figures {
@@ -113,18 +125,64 @@ impl Figures {
         }
     }
 
-    /// Every figure that is a number and was measured, by its name.
+    /// The figure with this name; `None` if it was not measured.
     #[must_use]
-    pub fn numbers(&self) -> BTreeMap<String, f64> {
-        let numbers = self.values().into_iter().filter(|(name, _)| name != "knee");
-        numbers.filter_map(|(name, value)| Some((name, Figure::deserialize(value).ok()?.0))).collect()
+    pub fn get(&self, name: &str) -> Option<f64> {
+        self.measured().find(|(other, _)| *other == name).map(|(_, value)| value)
     }
 
-    /// These figures with other response times.
+    /// Every figure that was measured, by its name.
     #[must_use]
-    pub fn with_times(self, times: Percentiles) -> Self {
-        let Percentiles { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us } = times;
-        Self { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us, ..self }
+    pub fn numbers(&self) -> BTreeMap<String, f64> {
+        self.measured().map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// Makes the figure with this name absent, in the steps too. A figure that every load has stays.
+    pub fn remove(&mut self, name: &str) {
+        match name {
+            WRONG_BODIES => self.wrong_bodies = None,
+            "out_of_order" => self.out_of_order = None,
+            SATURATION_RATE => self.saturation_rate = None,
+            "mean_us" => self.mean_us = None,
+            "p50_us" => self.p50_us = None,
+            "p90_us" => self.p90_us = None,
+            P95_US => self.p95_us = None,
+            "p99_us" => self.p99_us = None,
+            "p999_us" => self.p999_us = None,
+            "max_us" => self.max_us = None,
+            "service_p99_us" => self.service_p99_us = None,
+            "send_delay_p99_us" => self.send_delay_p99_us = None,
+            "send_delay_max_us" => self.send_delay_max_us = None,
+            "cpu_us_per_message" => self.cpu_us_per_message = None,
+            "context_switches_per_message" => self.context_switches_per_message = None,
+            "datagrams_per_message" => self.datagrams_per_message = None,
+            "bytes_per_message" => self.bytes_per_message = None,
+            "socket_calls_per_message" => self.socket_calls_per_message = None,
+            "allocations_per_message" => self.allocations_per_message = None,
+            "rss_peak_mib" => self.rss_peak_mib = None,
+            "rate_margin" => self.rate_margin = None,
+            "normalized_rate" => self.normalized_rate = None,
+            "normalized_rate_margin" => self.normalized_rate_margin = None,
+            _ => _ = self.named.remove(name),
+        }
+        self.steps.iter_mut().for_each(|step| step.remove(name));
+    }
+
+    /// Sets the response times, from those of the answers in nanoseconds and from the [lost](Self::lost) requests.
+    /// Without any request, they are absent.
+    pub fn set_times(&mut self, answered_ns: &Histogram<u64>) {
+        let lost = self.lost();
+        let times = Percentiles::of(answered_ns, lost);
+        let measured = |us: f64| (times.count > 0 || lost > 0).then_some(us);
+
+        self.count = times.count;
+        self.mean_us = measured(times.mean_us);
+        self.p50_us = measured(times.p50_us);
+        self.p90_us = measured(times.p90_us);
+        self.p95_us = measured(Percentiles::at(answered_ns, lost, 950));
+        self.p99_us = measured(times.p99_us);
+        self.p999_us = measured(times.p999_us);
+        self.max_us = measured(times.max_us);
     }
 
     /// The lost requests that belong to the response times. That is `errors`, except for a flood, which has no times, and
@@ -138,12 +196,6 @@ impl Figures {
         self.steps.iter().filter(|step| step.in_flight > 0).find(is_reported).unwrap_or(self).errors
     }
 
-    /// Why requests were lost, from the [`log`](Self::log). Only a load through a client knows that.
-    #[must_use]
-    pub fn failures(&self) -> Failures {
-        Failures::read(&self.log)
-    }
-
     /// What the load has lost, as `199 of 800 requests (24.9 %)`; `None` if it has lost nothing.
     #[must_use]
     pub fn loss(&self) -> Option<String> {
@@ -154,49 +206,106 @@ impl Figures {
         (self.errors > 0).then(|| format!("{} of {all} {what} ({percent:.1} %)", self.errors))
     }
 
-    /// These figures with the lost requests counted in their times, for those of a release that left them out. Without
-    /// a log, the times that are not lost are lower bounds. Figures that count them already stay as they are.
-    #[must_use]
-    pub fn counting_lost(mut self) -> Self {
-        self.steps = self.steps.into_iter().map(Self::counting_lost).collect();
-        let lost = self.lost();
-        if lost == 0 {
-            return self;
-        }
-
-        let Self { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us, .. } = self;
-        let times = match read_log(&self.log).ok().and_then(|intervals| merge(&intervals)) {
-            Some(times) => Percentiles::of(&times, lost),
-            None => Percentiles { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us }.with_lost(lost),
-        };
-        if times.p99_us == lost::LOST && self.offered_rate > 0.0 {
-            self.service_p99_us = lost::LOST;
-        }
-        self.with_times(times)
+    /// The figures that are whole numbers, by their names.
+    pub(crate) const fn counts(&self) -> [(&'static str, Option<u64>); 6] {
+        [
+            ("requests", Some(self.requests)),
+            ("replies", Some(self.replies)),
+            ("errors", Some(self.errors)),
+            ("out_of_order", self.out_of_order),
+            ("in_flight", Some(self.in_flight)),
+            ("count", Some(self.count)),
+        ]
     }
 
-    /// Gives the figures in a document of an earlier version today's shape and meaning.
-    pub fn upgrade(figures: &mut Earlier<'_>) {
-        // Version 1 has two shapes. The first has other names for three figures.
-        figures.rename("/ladder", "/steps");
-        figures.rename("/times_sealed_udp", "/normalized_rate");
-        figures.rename("/times_sealed_udp_margin", "/normalized_rate_margin");
-        figures.each("/steps", Self::upgrade);
-
-        // Up to version 2, times left lost requests out.
-        if figures.version() <= 2
-            && figures.get("/errors").as_u64().is_some_and(|errors| errors > 0)
-            && let Ok(stored) = Self::deserialize(figures.get(""))
-        {
-            figures.set("", serde_json::json!(stored.counting_lost()));
-        }
+    /// All other figures, by their names.
+    pub(crate) fn quantities(&self) -> impl Iterator<Item = (&str, Option<f64>)> {
+        let fields = [
+            (WRONG_BODIES, self.wrong_bodies),
+            ("rate", Some(self.rate)),
+            ("offered_rate", Some(self.offered_rate)),
+            (SATURATION_RATE, self.saturation_rate),
+            ("mean_us", self.mean_us),
+            ("p50_us", self.p50_us),
+            ("p90_us", self.p90_us),
+            (P95_US, self.p95_us),
+            ("p99_us", self.p99_us),
+            ("p999_us", self.p999_us),
+            ("max_us", self.max_us),
+            ("service_p99_us", self.service_p99_us),
+            ("send_delay_p99_us", self.send_delay_p99_us),
+            ("send_delay_max_us", self.send_delay_max_us),
+            ("cpu_us_per_message", self.cpu_us_per_message),
+            ("context_switches_per_message", self.context_switches_per_message),
+            ("datagrams_per_message", self.datagrams_per_message),
+            ("bytes_per_message", self.bytes_per_message),
+            ("socket_calls_per_message", self.socket_calls_per_message),
+            ("allocations_per_message", self.allocations_per_message),
+            ("rss_peak_mib", self.rss_peak_mib),
+            ("rate_margin", self.rate_margin),
+            ("normalized_rate", self.normalized_rate),
+            ("normalized_rate_margin", self.normalized_rate_margin),
+        ];
+        fields.into_iter().chain(self.named.iter().map(|(name, value)| (name.as_str(), Some(*value))))
     }
+
+    fn measured(&self) -> impl Iterator<Item = (&str, f64)> {
+        let counts = self.counts().into_iter().map(|(name, count)| (name, count.map(|count| count as f64)));
+        counts.chain(self.quantities()).filter_map(|(name, value)| Some((name, value?)))
+    }
+}
+
+/// Reads the keys that no field has. A key whose value is no figure is ignored.
+fn only_figures<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, f64>, D::Error> {
+    let values = BTreeMap::<String, Value>::deserialize(deserializer)?;
+    let figure = |(name, value)| Some((name, lost::Figure::deserialize::<Value>(value).ok()?.0));
+    Ok(values.into_iter().filter_map(figure).collect())
+}
+
+/// Gives each figure that may be absent the same type in the schema, and requires the keys that every release has written.
+#[cfg(feature = "schema")]
+fn allow_absent(schema: &mut schemars::Schema) {
+    let figure = schema.as_value()["additionalProperties"].clone();
+    let properties = schema.get_mut("properties").expect("a struct has properties");
+    for name in crate::model::Load::figures_that_may_be_absent() {
+        let description = properties[name]["description"].take();
+        properties[name] = figure.clone();
+        properties[name]["description"] = description;
+    }
+
+    let required = [
+        "model",
+        "done",
+        "requests",
+        "replies",
+        "errors",
+        "out_of_order",
+        "in_flight",
+        "rate",
+        "offered_rate",
+        "mean_us",
+        "p50_us",
+        "p90_us",
+        "p99_us",
+        "p999_us",
+        "max_us",
+        "service_p99_us",
+        "send_delay_p99_us",
+        "send_delay_max_us",
+        "count",
+        "cpu_us_per_message",
+        "context_switches_per_message",
+        "datagrams_per_message",
+        "rss_peak_mib",
+        "steps",
+    ];
+    schema.insert("required".to_owned(), required.to_vec().into());
 }
 
 /// A figure that conditions, gates and reports can name.
 #[derive(Debug, Clone, Copy)]
 pub struct FigureInfo {
-    /// Its name, which is also that of its field in [`Figures`] if it has one.
+    /// Its name, which is also that of its field in [`Figures`].
     pub name: &'static str,
     /// Its name in tables, with the unit.
     pub title: &'static str,
@@ -207,12 +316,9 @@ pub struct FigureInfo {
 }
 
 impl FigureInfo {
-    /// Every figure that conditions, gates and reports can name: [`FIGURES`], and those without a field in [`Figures`].
+    /// Every figure that conditions, gates and reports can name, in the order of tables.
     pub fn all() -> impl Iterator<Item = &'static Self> + Clone {
-        FIGURES.iter().flat_map(|figure| {
-            let followers = WITHOUT_FIELD.iter().filter(|(after, _)| *after == figure.name);
-            std::iter::once(figure).chain(followers.map(|(_, follower)| follower))
-        })
+        FIGURES.iter()
     }
 
     /// Whether it is a cost per message, or memory.
@@ -239,27 +345,22 @@ pub const SATURATION_RATE: &str = "saturation_rate";
 /// The name of the number of responses with an accepted status and a wrong body, warm-up included.
 pub const WRONG_BODIES: &str = "wrong_bodies";
 
-/// Each figure without a field, after the figure that it follows in tables.
-const WITHOUT_FIELD: [(&str, FigureInfo); 3] = [
-    ("errors", figure(WRONG_BODIES, "wrong bodies", None, false)),
-    ("rate_margin", figure(SATURATION_RATE, "saturation, /s", Some(true), false)),
-    ("p90_us", figure(P95_US, "p95, µs", Some(false), false)),
-];
-
-/// The figures that have a field in [`Figures`], and that conditions, gates and reports can name.
-pub const FIGURES: [FigureInfo; 22] = [
+const FIGURES: [FigureInfo; 25] = [
     figure("requests", "requests", None, true),
     figure("replies", "replies", None, true),
     figure("errors", "errors", None, true),
+    figure(WRONG_BODIES, "wrong bodies", None, false),
     figure("out_of_order", "out of order", None, false),
     figure("in_flight", "in flight", None, true),
     figure("rate", "rate, /s", Some(true), true),
     figure("rate_margin", "rate margin", None, false),
+    figure(SATURATION_RATE, "saturation, /s", Some(true), false),
     figure("normalized_rate", "normalized rate", Some(true), false),
     figure("normalized_rate_margin", "normalized rate margin", None, false),
     figure("mean_us", "mean, µs", Some(false), false),
     figure("p50_us", "p50, µs", Some(false), false),
     figure("p90_us", "p90, µs", Some(false), false),
+    figure(P95_US, "p95, µs", Some(false), false),
     figure("p99_us", "p99, µs", Some(false), false),
     figure("p999_us", "p99.9, µs", Some(false), false),
     figure("max_us", "max, µs", None, false),
@@ -274,45 +375,60 @@ pub const FIGURES: [FigureInfo; 22] = [
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use serde_json::json;
 
-    use hdrhistogram::Histogram;
-    use serde_json::{Value, json};
-
-    use super::super::{FORMAT, write_log};
     use super::*;
+    use crate::document::lost::LOST;
+    use crate::model::Load;
 
-    /// The figures of a run of version 2, as they are read today.
-    fn upgraded(figures: &Value) -> Figures {
-        let document = json!({ "schema": "regatta.run/2", "scenarios": [{ "figures": { "l": figures } }] });
-        let document: Value = FORMAT.parse(&document.to_string()).expect("it is read");
-        Figures::deserialize(&document["scenarios"][0]["figures"]["l"]).expect("figures")
+    /// Figures in which each has another value, with those values.
+    fn all_measured() -> (Figures, BTreeMap<String, f64>) {
+        let keys = json!(Figures::default());
+        let names = keys.as_object().expect("an object").keys();
+        let names = names.filter(|name| !["model", "done", "knee", "steps"].contains(&name.as_str()));
+        let values: BTreeMap<String, u32> = names.cloned().zip(1..).collect();
+
+        let figures = Figures::deserialize(json!(values)).expect("figures");
+        (figures, values.into_iter().map(|(name, value)| (name, value.into())).collect())
     }
 
     #[test]
-    fn the_times_of_an_earlier_release_count_its_lost_requests() {
-        let mut times = Histogram::<u64>::new(3).expect("a histogram");
-        times.record_n(1_000, 40).and_then(|()| times.record_n(2_000, 35)).expect("it grows");
-        let mut stored = json!({ "model": "open", "offered_rate": 100.0, "count": 75, "errors": 25, "p50_us": 1.0, "p99_us": 2.0 });
-
-        let without_log = upgraded(&stored);
-        assert_eq!((without_log.p50_us, without_log.p99_us), (1.0, lost::LOST));
-        assert_eq!(without_log.numbers()["service_p99_us"], lost::LOST);
-
-        stored["log"] = write_log("l", [(Duration::ZERO, Duration::from_secs(1), &times)]).into();
-        let with_log = upgraded(&stored);
-        assert_eq!((with_log.p50_us, with_log.p99_us), (2.0, lost::LOST));
-        assert_eq!(with_log.clone().counting_lost(), with_log);
+    fn each_figure_has_the_name_of_its_key_in_json() {
+        let (figures, values) = all_measured();
+        assert_eq!(figures.numbers(), values);
+        assert!(FigureInfo::all().all(|figure| values.contains_key(figure.name)));
     }
 
     #[test]
-    fn the_loss_of_another_step_or_of_a_flood_changes_no_time() {
-        let step = |in_flight, errors| json!({ "in_flight": in_flight, "count": 9, "errors": errors, "max_us": 7.0 });
-        let mut stored = step(1, 8);
-        stored["steps"] = json!([step(1, 0), step(8, 8)]);
+    fn each_figure_that_may_be_absent_can_be_removed_alone() {
+        for name in Load::figures_that_may_be_absent() {
+            let (mut figures, mut values) = all_measured();
+            figures.steps = vec![figures.clone()];
 
-        let closed = upgraded(&stored);
-        assert_eq!([closed.max_us, closed.steps[0].max_us, closed.steps[1].max_us], [7.0, 7.0, lost::LOST]);
-        assert_eq!(upgraded(&json!({ "model": "flood", "errors": 3 })).max_us, 0.0);
+            figures.remove(name);
+            values.remove(name);
+            assert_eq!([figures.numbers(), figures.steps[0].numbers()], [values.clone(), values], "{name}");
+        }
+    }
+
+    #[test]
+    fn lost_named_and_absent_figures_read_back() {
+        let named = [("web.memory_mib".to_owned(), 2.5), ("request.login.max_us".to_owned(), LOST)].into();
+        let mut figures = Figures { p95_us: Some(LOST), named, ..Figures::default() };
+        figures.steps = vec![figures.clone()];
+
+        let written = json!(figures);
+        let keys = ["p95_us", "web.memory_mib", "request.login.max_us", "rss_peak_mib"];
+        for one in [&written, &written["steps"][0]] {
+            assert_eq!(json!(keys.map(|key| one.get(key).expect(key))), json!(["lost", 2.5, "lost", null]));
+        }
+        assert_eq!(Figures::deserialize(&written).expect("figures"), figures);
+    }
+
+    #[test]
+    fn a_load_without_requests_has_no_response_times() {
+        let mut figures = Figures::default();
+        figures.set_times(&Histogram::new(3).expect("a histogram"));
+        assert_eq!(figures, Figures::default());
     }
 }

@@ -1,7 +1,7 @@
 //! Versions of stored documents: the one way to read them, and to decide whether a file may be replaced.
 //!
 //! A document names its format in the field `schema`, as `regatta.run/2`; without that field it is of version 1. A changed
-//! shape gets the next number, and a step in its format's [`Upgrade`]. A later version is neither read nor replaced.
+//! shape gets the next number, and a step in the [`migration`]. A later version is neither read nor replaced.
 //!
 //! When you change a format, also add what the last release wrote to `harness/cli/tests/data/released`.
 
@@ -12,28 +12,25 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thiserror::Error;
 
+use super::migration;
 use crate::{name_text, read_text};
 
 /// A format of JSON documents, in the version that this program writes.
 ///
 /// ```
-/// use regatta_scenario::document::format::{Earlier, Format};
+/// use regatta_scenario::document::format::Format;
 ///
-/// const POINT: Format = Format::new("point/2", |point: &mut Earlier<'_>| point.rename("/left", "/x"));
+/// const POINT: Format = Format::new("point/2");
 ///
-/// let point: serde_json::Value = POINT.parse(r#"{"schema": "point/1", "left": 3}"#)?;
-/// assert_eq!(point["x"], 3);
+/// let point: serde_json::Value = POINT.parse(r#"{"schema": "point/1", "x": 3}"#)?;
+/// assert_eq!(point["schema"], "point/2");
 /// assert!(POINT.parse::<serde_json::Value>(r#"{"schema": "point/3"}"#).is_err());
 /// # Ok::<(), regatta_scenario::document::format::FormatError>(())
 /// ```
 #[derive(Debug, Clone, Copy)]
 pub struct Format {
     schema: &'static str,
-    upgrade: Upgrade,
 }
-
-/// Gives a document of an earlier version today's shape. What it cannot convert it leaves for the reader to refuse.
-pub type Upgrade = fn(&mut Earlier<'_>);
 
 /// Why a text is not a document of a [`Format`].
 #[derive(Debug, Error)]
@@ -68,8 +65,8 @@ pub enum FormatError {
 impl Format {
     /// The format whose current version is `schema`, as `regatta.run/2`.
     #[must_use]
-    pub const fn new(schema: &'static str, upgrade: Upgrade) -> Self {
-        Self { schema, upgrade }
+    pub const fn new(schema: &'static str) -> Self {
+        Self { schema }
     }
 
     /// Reads a document of this version or an earlier one.
@@ -123,11 +120,13 @@ impl Format {
     ///
     /// # Errors
     /// It is of a later version, or of another format.
-    pub fn upgrade(&self, document: &mut Value, file: Option<&Path>) -> Result<(), FormatError> {
-        if let Some(version) = self.earlier_version(document)? {
-            let mut earlier = Earlier { document, version, file };
-            (self.upgrade)(&mut earlier);
-            earlier.set("/schema", self.schema);
+    pub(super) fn upgrade(&self, document: &mut Value, file: Option<&Path>) -> Result<(), FormatError> {
+        let Some(version) = self.earlier_version(document)? else { return Ok(()) };
+        let name = name_and_version(self.schema).map_or(self.schema, |(name, _)| name);
+
+        migration::migrate(name, version, document, file);
+        if let Some(fields) = document.as_object_mut() {
+            fields.insert("schema".to_owned(), self.schema.into());
         }
         Ok(())
     }
@@ -158,70 +157,6 @@ impl Format {
     }
 }
 
-/// A document of an earlier version, or a part of one, while it gets today's shape.
-///
-/// Places are JSON pointers, as `/origin/revision`. An edit of a place that does not exist does nothing, so that a damaged
-/// document is refused by its reader, which names the missing field.
-#[derive(Debug)]
-pub struct Earlier<'a> {
-    document: &'a mut Value,
-    version: u64,
-    file: Option<&'a Path>,
-}
-
-impl<'a> Earlier<'a> {
-    /// The version that it was written in.
-    #[must_use]
-    pub const fn version(&self) -> u64 {
-        self.version
-    }
-
-    /// Its file, if it was read from one.
-    #[must_use]
-    pub const fn file(&self) -> Option<&'a Path> {
-        self.file
-    }
-
-    /// The value at a place; `null` if there is none.
-    #[must_use]
-    pub fn get(&self, place: &str) -> &Value {
-        self.document.pointer(place).unwrap_or(&Value::Null)
-    }
-
-    /// Removes the field at a place, and returns its value.
-    pub fn take(&mut self, place: &str) -> Option<Value> {
-        let (parent, name) = place.rsplit_once('/')?;
-        self.document.pointer_mut(parent)?.as_object_mut()?.remove(name)
-    }
-
-    /// Sets the field at a place, and creates the objects above it.
-    pub fn set(&mut self, place: &str, value: impl Into<Value>) {
-        let mut at = &mut *self.document;
-        for name in place.split('/').skip(1) {
-            let Some(fields) = at.as_object_mut() else { return };
-            at = fields.entry(name).or_insert_with(|| serde_json::Map::new().into());
-        }
-        *at = value.into();
-    }
-
-    /// Moves a field to another place.
-    pub fn rename(&mut self, from: &str, to: &str) {
-        if let Some(value) = self.take(from) {
-            self.set(to, value);
-        }
-    }
-
-    /// Edits each element of the list, or each field of the object, at a place.
-    pub fn each(&mut self, place: &str, mut edit: impl FnMut(&mut Earlier<'_>)) {
-        let mut visit = |document| edit(&mut Earlier { document, version: self.version, file: self.file });
-        match self.document.pointer_mut(place) {
-            Some(Value::Array(elements)) => elements.iter_mut().for_each(&mut visit),
-            Some(Value::Object(fields)) => fields.values_mut().for_each(&mut visit),
-            _ => {}
-        }
-    }
-}
-
 fn name_and_version(schema: &str) -> Option<(&str, u64)> {
     let (name, version) = schema.rsplit_once('/')?;
     Some((name, version.parse().ok()?))
@@ -246,13 +181,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::document::{FORMAT, SCHEMA};
 
-    const LINE: Format = Format::new("line/3", |line| {
-        if line.version() < 2 {
-            line.rename("/dots", "/points");
-        }
-        line.each("/points", |point| point.rename("/left", "/at/x"));
-    });
+    const LINE: Format = Format::new("line/3");
 
     fn parse(document: &Value) -> Result<Value, FormatError> {
         LINE.parse(&document.to_string())
@@ -260,14 +191,19 @@ mod tests {
 
     #[test]
     fn every_earlier_version_gets_todays_shape_and_one_without_a_number_is_the_first() {
-        let today = json!({ "schema": "line/3", "points": [{ "at": { "x": 1 } }] });
+        let runs = |figures: Value| json!([{ "figures": { "l": figures } }]);
+        let today = json!({ "schema": SCHEMA, "scenarios": runs(json!({ "steps": [] })) });
         for document in [
-            json!({ "dots": [{ "left": 1 }] }),
-            json!({ "schema": "line/1", "dots": [{ "left": 1 }] }),
-            json!({ "schema": "line/2", "points": [{ "left": 1 }] }),
+            json!({ "scenarios": runs(json!({ "ladder": [] })) }),
+            json!({ "schema": "regatta.run/1", "scenarios": runs(json!({ "ladder": [] })) }),
+            json!({ "schema": "regatta.run/2", "scenarios": today["scenarios"] }),
             today.clone(),
         ] {
-            assert_eq!(parse(&document).expect("it is read"), today, "{document}");
+            assert_eq!(
+                FORMAT.parse::<Value>(&document.to_string()).expect("it is read"),
+                today,
+                "{document}"
+            );
         }
     }
 
@@ -284,11 +220,12 @@ mod tests {
 
     #[test]
     fn values_of_the_wrong_type_pass_through_an_upgrade_unchanged() {
+        let parse = |document: &Value| FORMAT.parse::<Value>(&document.to_string());
         for document in [json!(7), json!([1]), json!(null)] {
             assert_eq!(parse(&document).expect("any JSON is a value"), document);
         }
-        let points = json!([7, null, { "at": 1 }]);
-        assert_eq!(parse(&json!({ "dots": points })).expect("a value")["points"], points);
+        let runs = json!([7, null, { "figures": 1 }, { "figures": { "l": [] } }]);
+        assert_eq!(parse(&json!({ "scenarios": runs })).expect("a value")["scenarios"], runs);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the load generator itself did to requests. The counts are comments in the interval log of a load.
+//! What the load generator itself did to requests.
 
 use super::failures::Failures;
 
@@ -8,18 +8,6 @@ use super::failures::Failures;
 pub struct Hindrances(Failures);
 
 impl Hindrances {
-    /// The counts in an interval log.
-    #[must_use]
-    pub fn read(log: &str) -> Self {
-        Self(Failures::read_lines(log, LINE))
-    }
-
-    /// The lines that add the counts to an interval log.
-    #[must_use]
-    pub fn log(&self) -> String {
-        self.0.lines(LINE)
-    }
-
     /// Counts one request. Kinds are bounded as in [`Failures::add`].
     pub fn add(&mut self, kind: &str) {
         self.0.add(kind, 1);
@@ -35,11 +23,18 @@ impl Hindrances {
         self.0.add_all(&other.0);
     }
 
+    /// Gives each kind another wording.
+    pub fn reword(&mut self, change: impl Fn(&str) -> String) {
+        self.0.reword(change);
+    }
+
     /// Each kind with its count, the most frequent first.
     #[must_use]
     pub fn by_count(&self) -> Vec<(&str, u64)> {
         self.0.by_count()
     }
-}
 
-pub(super) const LINE: &str = "#Hindered=";
+    pub(super) fn by_kind(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.0.by_kind()
+    }
+}

@@ -1,18 +1,19 @@
 //! The JSON document of a run: what `regatta run --json` writes, and what every tool that compares runs reads.
 
+mod breakdown;
 mod detection;
 #[doc(hidden)]
 pub mod evidence;
 pub mod explore;
 mod failures;
 mod figures;
-mod figures_json;
 pub mod format;
 mod hindrances;
 pub mod live;
 pub mod lost;
 mod machine;
 mod margin;
+pub mod migration;
 mod outcome;
 mod platform;
 mod processes;
@@ -26,19 +27,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use breakdown::Breakdown;
 pub use detection::Detection;
 pub use failures::Failures;
-pub use figures::{FIGURES, FigureInfo, Figures, P95_US, SATURATION_RATE, WRONG_BODIES};
-pub use figures_json::FiguresJson;
+pub use figures::{FigureInfo, Figures, P95_US, SATURATION_RATE, WRONG_BODIES};
 pub use hindrances::Hindrances;
 pub use machine::{Machine, RUSTC, revision};
 pub use margin::{MARGINS, interval_ends};
 pub use outcome::{Finding, Outcome, Unhidden};
 pub use processes::{ProcessExit, ProcessWait};
 pub use request_times::RequestTimes;
-pub use response_times::{
-    Interval, Percentiles, merge, read_log, read_lost, time_text, write_log, write_lost,
-};
+pub use response_times::{Interval, Percentiles, merge, read_log, time_text, write_log};
 pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 pub use usage::NodeUsage;
@@ -51,8 +50,7 @@ use crate::vocabulary::Vocabulary;
 pub const SCHEMA: &str = "regatta.run/4";
 
 /// Reads a [`RunDocument`] of this version or an earlier one.
-pub const FORMAT: Format =
-    Format::new(SCHEMA, |document| document.each("/scenarios", |run| run.each("/figures", Figures::upgrade)));
+pub const FORMAT: Format = Format::new(SCHEMA);
 
 /// The whole document.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -109,8 +107,6 @@ pub struct ScenarioResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// What loads measured, by id.
-    #[serde(with = "figures_json::by_load")]
-    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, FiguresJson>"))]
     pub figures: BTreeMap<String, Figures>,
     /// Failure-detector quality.
     pub detection: Detection,

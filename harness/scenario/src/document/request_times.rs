@@ -1,18 +1,17 @@
-//! The response times of each named request of a load. The histograms are comments in the load's interval log.
+//! The response times of each named request of a load.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-use super::{Figures, P95_US, Percentiles, read_log, write_log};
+use super::{P95_US, Percentiles};
 
 /// The response times and the losses of a load's requests, by their names.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct RequestTimes(BTreeMap<Arc<str>, Times>);
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 struct Times {
     answered_ns: Histogram<u64>,
     lost: u64,
@@ -45,57 +44,34 @@ impl RequestTimes {
 
     /// Adds the requests of another sender or slice.
     pub fn add_all(&mut self, other: &Self) {
-        other.0.iter().for_each(|(name, times)| self.add(name, times));
-    }
-
-    /// The requests in an interval log.
-    #[must_use]
-    pub fn read(log: &str) -> Self {
-        let read = |line: &str| {
-            let (name, rest) = line.strip_prefix(LINE)?.split_once(',')?;
-            let (lost, interval) = rest.split_once(',')?;
-            let answered_ns = read_log(interval).ok()?.pop()?.times;
-            Some((Arc::from(name), Times { answered_ns, lost: lost.parse().ok()? }))
-        };
-
-        let mut all = Self::default();
-        log.split_inclusive('\n').filter_map(read).for_each(|(name, times)| all.add(&name, &times));
-        all
-    }
-
-    /// The lines that add the requests to an interval log.
-    #[must_use]
-    pub fn log(&self) -> String {
-        let lines = self.0.iter().map(|(name, Times { answered_ns, lost })| {
-            let log = write_log(name, [(Duration::ZERO, Duration::ZERO, answered_ns)]);
-            format!("{LINE}{name},{lost},{}\n", log.lines().last().unwrap_or_default())
-        });
-        lines.collect()
+        other.0.iter().for_each(|(name, times)| self.add(name, &times.answered_ns, times.lost));
     }
 
     /// Each name with its percentiles and its number of lost requests.
     pub fn percentiles(&self) -> impl Iterator<Item = (&str, Percentiles, u64)> {
-        self.0
-            .iter()
-            .map(|(name, times)| (&**name, Percentiles::of(&times.answered_ns, times.lost), times.lost))
+        self.iter().map(|(name, answered_ns, lost)| (name, Percentiles::of(answered_ns, lost), lost))
     }
 
-    /// Adds the [figures](Self::FIGURES) of each request to the figures of the load.
-    pub fn add_to(&self, figures: &mut Figures) {
-        for (name, times, lost) in self.percentiles() {
-            let Percentiles { count, p50_us, p90_us, p99_us, max_us, .. } = times;
-            let p95_us = Percentiles::at(&self.0[name].answered_ns, lost, 950);
+    /// The [figures](Self::FIGURES) of each request, by the names that they have among the figures of the load.
+    pub fn figures(&self) -> impl Iterator<Item = (String, f64)> {
+        self.iter().flat_map(|(name, answered_ns, lost)| {
+            let Percentiles { count, p50_us, p90_us, p99_us, max_us, .. } =
+                Percentiles::of(answered_ns, lost);
+            let p95_us = Percentiles::at(answered_ns, lost, 950);
             let values = [count as f64, lost as f64, p50_us, p90_us, p95_us, p99_us, max_us];
-            for (figure, value) in Self::FIGURES.into_iter().zip(values) {
-                figures.set(&Self::figure_name(name, figure), value);
-            }
-        }
+            Self::FIGURES.map(|figure| Self::figure_name(name, figure)).into_iter().zip(values)
+        })
     }
 
-    fn add(&mut self, name: &Arc<str>, more: &Times) {
+    /// Each name with the response times of its answers, in nanoseconds, and its number of lost requests.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Histogram<u64>, u64)> {
+        self.0.iter().map(|(name, times)| (&**name, &times.answered_ns, times.lost))
+    }
+
+    pub(super) fn add(&mut self, name: &Arc<str>, answered_ns: &Histogram<u64>, lost: u64) {
         let times = self.of(name);
-        times.answered_ns.add(&more.answered_ns).expect("the histogram grows");
-        times.lost += more.lost;
+        times.answered_ns.add(answered_ns).expect("the histogram grows");
+        times.lost += lost;
     }
 
     fn of(&mut self, name: &Arc<str>) -> &mut Times {
@@ -104,5 +80,4 @@ impl RequestTimes {
     }
 }
 
-const LINE: &str = "#Request=";
 const FIGURE: &str = "request.";

@@ -1,6 +1,5 @@
 //! Response times: histograms in nanoseconds, their percentiles, and interval logs.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -50,19 +49,18 @@ impl Percentiles {
     /// A percentile that falls on a lost request is [`LOST`]. With any loss, so are the mean and the longest time.
     #[must_use]
     pub fn of(times: &Histogram<u64>, lost: u64) -> Self {
-        let count = times.len();
         let at = |thousandths| Self::at(times, lost, thousandths);
+        let unless_lost = |ns: f64| if lost > 0 { LOST } else { ns / 1e3 };
 
-        let answered = Self {
-            count,
-            mean_us: times.mean() / 1e3,
+        Self {
+            count: times.len(),
+            mean_us: unless_lost(times.mean()),
             p50_us: at(500),
             p90_us: at(900),
             p99_us: at(990),
             p999_us: at(999),
-            max_us: times.max() as f64 / 1e3,
-        };
-        answered.with_lost(lost)
+            max_us: unless_lost(times.max() as f64),
+        }
     }
 
     /// One percentile of such requests, in microseconds: the 95th for 950 `thousandths`.
@@ -76,25 +74,6 @@ impl Percentiles {
             _ => (rank as f64 - 0.5) / times.len() as f64,
         };
         times.value_at_quantile(quantile) as f64 / 1e3
-    }
-
-    /// Marks the times that fall on one of `lost` further requests. The other times stay, so they are lower bounds
-    /// unless they counted these requests already.
-    #[must_use]
-    pub fn with_lost(self, lost: u64) -> Self {
-        let at = |thousandths: u16, us: f64| {
-            if rank(thousandths, self.count, lost) > u128::from(self.count) { LOST } else { us }
-        };
-
-        Self {
-            count: self.count,
-            mean_us: if lost > 0 { LOST } else { self.mean_us },
-            p50_us: at(500, self.p50_us),
-            p90_us: at(900, self.p90_us),
-            p99_us: at(990, self.p99_us),
-            p999_us: at(999, self.p999_us),
-            max_us: at(1_000, self.max_us),
-        }
     }
 }
 
@@ -169,31 +148,6 @@ pub fn read_log(text: &str) -> Result<Vec<Interval>, String> {
     Ok(intervals)
 }
 
-/// The lines that add lost requests to an interval log, by the start of their interval. A histogram has no place for a
-/// request without a time, so they are comments.
-#[must_use]
-pub fn write_lost(lost: impl IntoIterator<Item = (Duration, u64)>) -> String {
-    let line = |(begun, count): (Duration, u64)| format!("{LOST_LINE}{:.3},{count}\n", begun.as_secs_f64());
-    lost.into_iter().map(line).collect()
-}
-
-/// The lost requests of an interval log, by [`Interval::begun`].
-#[must_use]
-pub fn read_lost(text: &str) -> BTreeMap<Duration, u64> {
-    let read = |line: &str| {
-        let (begun_s, count) = line.strip_prefix(LOST_LINE)?.split_once(',')?;
-        let begun = Duration::from_millis((begun_s.parse::<f64>().ok()? * 1e3).round() as u64);
-        Some((begun, count.parse::<u64>().ok()?))
-    };
-
-    let mut lost = BTreeMap::<Duration, u64>::new();
-    for (begun, count) in text.lines().filter_map(read) {
-        let sum = lost.entry(begun).or_default();
-        *sum = sum.saturating_add(count);
-    }
-    lost
-}
-
 /// One histogram over all intervals; `None` without intervals.
 #[must_use]
 pub fn merge<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<Histogram<u64>> {
@@ -212,9 +166,6 @@ pub fn merge<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<Hi
 fn rank(thousandths: u16, answered: u64, lost: u64) -> u128 {
     ((u128::from(answered) + u128::from(lost)) * u128::from(thousandths)).div_ceil(1_000)
 }
-
-/// How a line of [`write_lost`] begins.
-const LOST_LINE: &str = "#Lost=";
 
 #[cfg(test)]
 mod tests {
@@ -245,15 +196,5 @@ mod tests {
     fn a_time_is_shown_in_a_unit_that_fits() {
         let shown = [4.691, 54.0, 2_101.0, 20_480.0, 641_200.0, 12_340_000.0, LOST].map(time_text);
         assert_eq!(shown, ["4.69 µs", "54.0 µs", "2101 µs", "20.5 ms", "641 ms", "12.3 s", "lost"]);
-    }
-
-    #[test]
-    fn lost_requests_read_back_by_their_interval_and_are_no_times() {
-        let begun = Duration::from_secs(700) / 600;
-        let log = write_log("l", [(begun, begun, &answers(3))]) + &write_lost([(begun, 2), (begun, 5)]);
-
-        let intervals = read_log(&log).expect("a log");
-        assert_eq!((intervals.len(), intervals[0].times.len()), (1, 3));
-        assert_eq!(read_lost(&log), [(intervals[0].begun, 7)].into());
     }
 }

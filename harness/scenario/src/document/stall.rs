@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use super::{Figures, Percentiles, merge, read_log};
+use super::{Figures, Percentiles, merge};
 
 /// A few responses of a closed load that took much of its time: each more than ten times the p99 and more than 2 ms,
 /// and together at least 5 % of the sum of all response times.
@@ -66,7 +66,7 @@ impl fmt::Display for Stall {
 }
 
 impl Figures {
-    /// The stall that the percentiles of this load hide, if it is a closed one. It is found in the [`log`](Self::log).
+    /// The stall that the percentiles of this load hide, if it is a closed one.
     /// A load with lost requests has none: reports show its loss instead.
     #[must_use]
     pub fn stall(&self) -> Option<Stall> {
@@ -74,7 +74,7 @@ impl Figures {
             return None;
         }
 
-        let times = merge(&read_log(&self.log).ok()?)?;
+        let times = merge(&self.breakdown.intervals().ok()?)?;
         let buckets =
             times.iter_recorded().map(|at| (at.value_iterated_to() as f64 / 1e3, at.count_at_value()));
         Stall::among((&times).into(), buckets)
@@ -95,7 +95,7 @@ mod tests {
     use hdrhistogram::Histogram;
 
     use super::*;
-    use crate::document::write_log;
+    use crate::document::{Breakdown, write_log};
 
     /// A closed load with so many responses of each time in microseconds.
     fn closed(responses: &[(u64, u64)]) -> Figures {
@@ -104,8 +104,9 @@ mod tests {
             times.record_n(us * 1_000, *count).expect("it grows");
         }
 
-        let log = write_log("l", [(Duration::ZERO, Duration::from_secs(1), &times)]);
-        Figures { model: "closed".to_owned(), in_flight: 1, log, ..Figures::default() }
+        let histograms = write_log("l", [(Duration::ZERO, Duration::from_secs(1), &times)]);
+        let breakdown = Breakdown { histograms, ..Breakdown::default() };
+        Figures { model: "closed".to_owned(), in_flight: 1, breakdown, ..Figures::default() }
     }
 
     #[test]
@@ -148,6 +149,6 @@ mod tests {
     #[test]
     fn a_load_without_response_times_has_no_stall() {
         assert_eq!(closed(&[]).stall(), None);
-        assert_eq!(Figures { log: String::new(), ..closed(&[]) }.stall(), None);
+        assert_eq!(Figures { breakdown: Breakdown::default(), ..closed(&[]) }.stall(), None);
     }
 }

@@ -15,7 +15,7 @@ use regatta_os::allocation::uncounted;
 use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::value::{map, record};
 use regatta_scenario::condition::{self, Condition, ConditionError, Observation, Undecided};
-use regatta_scenario::document::{Detection, Figures, Finding, ProcessWait, lost};
+use regatta_scenario::document::{Detection, Finding, ProcessWait};
 use regatta_scenario::judge::{Verdict, Window};
 use regatta_scenario::model::{Action, Expectation, Point, Rule, View};
 use regatta_scenario::{Scenario, World};
@@ -308,7 +308,7 @@ impl Monitor {
         let results = self.session.results.lock();
         let all = self.scenario().loads.iter().map(|load| {
             let pending = || record([("done", ConditionValue::Bool(false))]);
-            (load.id.as_str(), results.loads.get(&load.id).map_or_else(pending, load_value))
+            (load.id.as_str(), results.loads.get(&load.id).map_or_else(pending, ConditionValue::from))
         });
         map(all)
     }
@@ -415,14 +415,4 @@ impl Monitor {
     pub(crate) fn detection(&self, until: Duration) -> Detection {
         self.state.lock().detection.end(until)
     }
-}
-
-/// The figures of a load for conditions.
-fn load_value(figures: &Figures) -> ConditionValue {
-    let values = figures.values();
-    let fields = values.iter().map(|(name, value)| {
-        let value = if value == lost::WORD { ConditionValue::Float(lost::LOST) } else { value.into() };
-        (name.as_str(), value)
-    });
-    map(fields)
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta::Pid;
 use regatta_node::history::EventKind;
-use regatta_node::load::merge_nodes;
+use regatta_node::load::{LoadReply, merge_nodes};
 use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, conditions};
 use regatta_scenario::condition::Condition;
-use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome, RequestTimes, WRONG_BODIES};
+use regatta_scenario::document::{Figures, Finding, Outcome};
 use regatta_scenario::model::{Load, LoadModel, Point, Tolerance};
 use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
@@ -71,7 +71,7 @@ impl ScenarioRunner {
                         figures.replies
                     ));
                 }
-                for (kind, count) in Hindrances::read(&figures.log).by_count() {
+                for (kind, count) in figures.breakdown.hindrances.by_count() {
                     session.note(format!("load `{}`: {count} × {kind}", name_text(&load.id)));
                 }
                 session.results.lock().loads.insert(load.id.clone(), figures);
@@ -113,10 +113,8 @@ impl ScenarioRunner {
         let wrong_bodies = totals::collect(&self.session, load, &nodes).await;
 
         let mut figures = measured?;
-        RequestTimes::read(&figures.log).add_to(&mut figures);
-        if let Some(count) = wrong_bodies {
-            figures.set(WRONG_BODIES, count as f64);
-        }
+        figures.named.extend(figures.breakdown.requests.figures());
+        figures.wrong_bodies = wrong_bodies.map(|count| count as f64);
         Ok(figures)
     }
 
@@ -146,19 +144,20 @@ impl ScenarioRunner {
         load: &Load,
         senders: &[(NodeHandle, NodeCommand)],
     ) -> Result<Figures, StepError> {
-        let mut figures = None;
+        let mut replies = None;
         let mut meter = Meter::new(&self.session.scenario);
         for _ in 0..load.slices.max(1) {
             let _turn = self.take_turn().await?;
-            let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));
+            let asked = senders.iter().map(|(node, command)| node.ask::<Option<LoadReply>>(command.clone()));
             let measured = meter.during(&self.session.cluster, async { join_all(asked).await }).await;
-            figures = measured.into_iter().collect::<Result<Option<Vec<_>>, _>>().map_err(failed)?;
+            replies = measured.into_iter().collect::<Result<Option<Vec<_>>, _>>().map_err(failed)?;
         }
         // What follows up to the next load, or to the end, is a turn too.
         drop(self.take_turn().await?);
-        let mut figures = merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?;
+        let replies = replies.ok_or("the node restarted between two slices")?;
+        let mut figures = merge_nodes(&load.id, replies.into_iter().map(|reply| reply.0).collect())?;
         meter.add_to(&mut figures, &self.session.scenario, load, self.session.world)?;
-        mark_absent(&mut figures, &self.session.scenario, load, self.session.world);
+        remove_unmeasured(&mut figures, &self.session.scenario, load, self.session.world);
         Ok(figures)
     }
 
@@ -179,19 +178,17 @@ fn failed(error: NodeError) -> StepError {
     StepError { outcome, ..error.into() }
 }
 
-/// Marks the figures that the load has not measured, so that none of them passes for a 0 or for a figure of the service.
-fn mark_absent(figures: &mut Figures, scenario: &Scenario, load: &Load, world: World) {
-    let mut absent: Vec<&str> = Load::figures_that_may_be_absent()
-        .filter(|name| scenario.why_not_measured(load, name, world).is_some())
-        .collect();
-    // The client has used sockets of its own.
-    if load.round.requests().is_some() && figures.datagrams_per_message == 0.0 {
-        absent.push("datagrams_per_message");
+/// Removes the figures that the load has not measured, so that none of them passes for a 0 or for a figure of the service.
+fn remove_unmeasured(figures: &mut Figures, scenario: &Scenario, load: &Load, world: World) {
+    for name in Load::figures_that_may_be_absent() {
+        if scenario.why_not_measured(load, name, world).is_some() {
+            figures.remove(name);
+        }
     }
 
-    for name in absent {
-        figures.steps.iter_mut().for_each(|step| step.set_absent(name));
-        figures.set_absent(name);
+    // The client has used sockets of its own.
+    if load.round.requests().is_some() && figures.datagrams_per_message.is_none_or(|count| count == 0.0) {
+        figures.remove("datagrams_per_message");
     }
 }
 

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use regatta_node::world::RunUsage;
-use regatta_scenario::document::{Figures, Hindrances, NodeUsage};
+use regatta_scenario::document::{Figures, NodeUsage};
 use regatta_scenario::model::{Load, LoadModel, NodeFigure};
 use regatta_scenario::{Scenario, World};
 
@@ -91,7 +91,9 @@ impl Meter {
         let requests = answered_with_warmup(figures, load);
         for (node, used) in nodes {
             let node = &scenario.nodes[node];
-            figures.log += &NodeUsage::new(node.name.clone(), cores(used.time), used.memory_kib).log();
+            let usage =
+                NodeUsage { node: node.name.clone(), cores: cores(used.time), memory_kib: used.memory_kib };
+            figures.breakdown.usage.push(usage);
 
             let group = (node.group != node.name).then_some(&node.group);
             for name in std::iter::once(&node.name).chain(group) {
@@ -104,7 +106,7 @@ impl Meter {
             let name = format!("{nodes}.{}", figure.name());
             // No process runs without time and memory, so a 0 was not measured.
             if sum.is_normal() && scenario.why_not_measured(load, &name, world).is_none() {
-                figures.set(&name, sum);
+                figures.named.insert(name, sum);
             }
         }
 
@@ -115,11 +117,10 @@ impl Meter {
                 100.0 * cores(switch.time)
             ));
         }
-        figures.log += &NodeUsage::new(SWITCH.to_owned(), cores(switch.time), 0).log();
 
-        let mut hindrances = Hindrances::default();
-        hindrances.add_many("frame that the switch was too slow for", switch.overflowed);
-        figures.log += &hindrances.log();
+        let breakdown = &mut figures.breakdown;
+        breakdown.usage.push(NodeUsage { node: SWITCH.to_owned(), cores: cores(switch.time), memory_kib: 0 });
+        breakdown.hindrances.add_many("frame that the switch was too slow for", switch.overflowed);
         Ok(())
     }
 }

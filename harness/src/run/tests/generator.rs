@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use regatta_node::behaviour::{Behaviours, Setup};
 use regatta_node::http::{Pool, Request};
 use regatta_scenario::World;
-use regatta_scenario::document::{Hindrances, merge, read_log};
+use regatta_scenario::document::{Hindrances, merge};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -107,7 +107,7 @@ fn a_slow_node_gets_its_share_and_its_slowness_shows() {
             // Until its first connection opens, the node cannot be told from a crashed node.
             assert!(shares[2] >= 98, "{model}, {client}: {shares:?}");
             assert_note(&report, 100 - shares[2], "`n3` was passed over: no connection in time");
-            assert!(load.errors == 0 && load.p90_us >= 300_000.0, "{load:?}");
+            assert!(load.errors == 0 && load.p90_us >= Some(300_000.0), "{load:?}");
         }
     }
 }
@@ -119,8 +119,9 @@ fn distant_nodes_cost_one_round_trip_to_connect_and_one_to_answer() {
             under_fault(&format!("latency = '{latency_ms}ms'"), &format!("{OPEN}, {HTTP}"));
         let load = figures(&report);
 
-        assert_eq!((shares, Hindrances::read(&load.log)), ([100; 3], Hindrances::default()), "{latency_ms}");
-        assert!((load.max_us / 1e3 - 4.0 * latency_ms).abs() < 3.0, "{latency_ms}: {}", load.max_us);
+        assert_eq!((shares, &load.breakdown.hindrances), ([100; 3], &Hindrances::default()), "{latency_ms}");
+        let max_us = load.max_us.expect("measured");
+        assert!((max_us / 1e3 - 4.0 * latency_ms).abs() < 3.0, "{latency_ms}: {max_us}");
     }
 }
 
@@ -141,7 +142,7 @@ fn an_attempt_that_outlasts_one_outage_does_not_prolong_the_wait_in_the_next() {
     let (report, _) = run(World::Sim, "", &format!("{GO}, {outage}, {outage}"), &load);
 
     let load = figures(&report);
-    let longest_ns = merge(&read_log(&load.log).expect("a log")).expect("times").max();
+    let longest_ns = merge(&load.breakdown.intervals().expect("a log")).expect("times").max();
     // Each crash loses the request on the one open connection.
     assert!(load.errors <= 2 && longest_ns < 260_000_000, "{} lost, {longest_ns} ns", load.errors);
 }

@@ -95,7 +95,7 @@ impl Service {
         assert!((found.rate / rate - 1.0).abs() <= 0.10 && margin <= 0.15, "{told}");
         // Its times are those of a steady load at that rate.
         assert!(found.count >= 10_000 && (found.offered_rate / found.rate - 1.0).abs() < 0.03, "{told}");
-        assert!(found.p99_us <= goal_ms * 1e3, "{told}, p99 {}", found.p99_us);
+        assert!(found.p99_us.expect("measured") <= goal_ms * 1e3, "{told}, p99 {:?}", found.p99_us);
 
         let low_end = found.rate / (1.0 + margin);
         let messages = 2 * found.count;
@@ -103,7 +103,10 @@ impl Service {
             "model = 'open', arrivals = '{arrivals}', rate = {low_end:.2}, messages = {messages}"
         ));
         let Figures { errors, p99_us, .. } = *figures(&longer);
-        assert!(errors == 0 && p99_us <= goal_ms * 1e3, "{told}; p99 {p99_us} at {low_end}");
+        assert!(
+            errors == 0 && p99_us.expect("measured") <= goal_ms * 1e3,
+            "{told}; p99 {p99_us:?} at {low_end}"
+        );
     }
 }
 
@@ -172,7 +175,11 @@ fn a_curve_reaches_saturation_and_reports_the_highest_step_that_meets_the_goal()
     assert!(curve.get(SATURATION_RATE).is_some_and(|rate| (rate - 200.0).abs() < 1.0), "{curve:?}");
     // The throughput of M/D/1 over its response time is greatest at a load of 2 - √2.
     assert!(curve.knee.is_some_and(|knee| (5.0..=7.0).contains(&rates[knee])), "{:?}", curve.knee);
-    assert!(curve.p99_us <= 30_000.0 && (95.0..125.0).contains(&curve.rate), "{}", curve.rate);
+    assert!(
+        curve.p99_us.expect("measured") <= 30_000.0 && (95.0..125.0).contains(&curve.rate),
+        "{}",
+        curve.rate
+    );
 }
 
 #[test]

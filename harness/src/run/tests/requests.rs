@@ -127,19 +127,31 @@ fn a_server_that_sheds_stalls_or_hangs_looks_worse_in_both_models() {
         let sound = with("none");
 
         let shedding = with("sheds");
-        assert!(shedding.rate < sound.rate && shedding.p50_us >= sound.p50_us, "{model}: {shedding:?}");
+        assert!(
+            shedding.rate < sound.rate
+                && shedding.p50_us.expect("measured") >= sound.p50_us.expect("measured"),
+            "{model}: {shedding:?}"
+        );
         assert_eq!(
-            (shedding.p90_us, shedding.failures().by_count()),
-            (LOST, vec![("shed", shedding.errors)])
+            (shedding.p90_us, shedding.breakdown.failures.by_count()),
+            (Some(LOST), vec![("shed", shedding.errors)])
         );
 
         // The stall begins in the warm-up.
         let stalled = with("stalls");
-        assert!(stalled.rate <= sound.rate && stalled.p99_us > 400_000.0, "{model}: {stalled:?}");
+        assert!(stalled.rate <= sound.rate && stalled.p99_us > Some(400_000.0), "{model}: {stalled:?}");
 
         let hung = run_with_later_flaw(model, "hangs");
-        assert_eq!((hung.max_us, hung.failures().to_string().as_str()), (LOST, "1 × timeout"), "{model}");
-        assert_eq!(run_with_later_flaw(model, "panics").failures().to_string(), "1 × panic", "{model}");
+        assert_eq!(
+            (hung.max_us, hung.breakdown.failures.to_string().as_str()),
+            (Some(LOST), "1 × timeout"),
+            "{model}"
+        );
+        assert_eq!(
+            run_with_later_flaw(model, "panics").breakdown.failures.to_string(),
+            "1 × panic",
+            "{model}"
+        );
     }
 }
 
@@ -210,7 +222,7 @@ fn requests_that_begin_in_the_warm_up_neither_raise_the_rate_nor_hide_a_hang() {
     assert!((1.99..=2.01).contains(&figures(&slow).rate), "{:?}", figures(&slow));
 
     let keys = "model = 'closed', in_flight = 8, warmup = '200ms', messages = 40, args.flaw = 'hangs'";
-    assert_eq!(figures(&ask_server(World::Sim, keys)).failures().to_string(), "1 × timeout");
+    assert_eq!(figures(&ask_server(World::Sim, keys)).breakdown.failures.to_string(), "1 × timeout");
 }
 
 #[test]
@@ -393,7 +405,7 @@ mod http {
                 run_http(world, "", "model = 'closed'\nin_flight = 4\nmessages = 100");
             let load = figures(&report);
             assert_eq!(
-                (load.replies, load.failures().to_string().as_str()),
+                (load.replies, load.breakdown.failures.to_string().as_str()),
                 (99, "1 × status 418"),
                 "{world}"
             );
@@ -409,8 +421,8 @@ mod http {
 
         let load = figures(&first);
         // The others wait for the crashed machine, and then go to the one that runs.
-        assert!((2..15).contains(&load.errors) && load.failures().total() == load.errors, "{load:?}");
-        assert!((250_000.0..270_000.0).contains(&load.p99_us), "{}", load.p99_us);
-        assert_eq!(load.log, figures(&second).log);
+        assert!((2..15).contains(&load.errors) && load.breakdown.failures.total() == load.errors, "{load:?}");
+        assert!((250_000.0..270_000.0).contains(&load.p99_us.expect("measured")), "{:?}", load.p99_us);
+        assert_eq!(load.breakdown, figures(&second).breakdown);
     }
 }

@@ -494,7 +494,7 @@ fn replies_that_come_behind_one_to_a_later_request_are_out_of_order() {
     };
     // The last pair begins while one reply is still wanted.
     let figures = measured(21, swaps);
-    assert_eq!((figures.replies, figures.errors, figures.out_of_order), (21, 0, 11));
+    assert_eq!((figures.replies, figures.errors, figures.out_of_order), (21, 0, Some(11)));
 }
 
 #[test]
@@ -507,7 +507,7 @@ fn a_reply_that_never_comes_is_an_error_and_puts_nothing_out_of_order() {
         }
     };
     let figures = measured(10, forgets);
-    assert_eq!((figures.replies, figures.errors, figures.out_of_order), (10, 1, 0));
+    assert_eq!((figures.replies, figures.errors, figures.out_of_order), (10, 1, Some(0)));
 }
 
 /// Runs two nodes that these strikes come upon, in virtual time: for a second, and then the step.

@@ -128,7 +128,7 @@ fn a_mix_follows_its_weights_has_figures_for_each_request_and_repeats() {
     assert!((35.0..65.0).contains(&figure("receipt.replies")));
     assert!(figure("receipt.p99_us") < 10e3 && (20e3..30e3).contains(&figure("order.p50_us")));
     assert!(
-        figure("login.p50_us") >= 300e3 && figures(&report).max_us < 100e3,
+        figure("login.p50_us") >= 300e3 && figures(&report).max_us.expect("measured") < 100e3,
         "no operation waits for a login"
     );
 
@@ -154,7 +154,7 @@ fn a_user_logs_in_again_after_a_failed_login_and_after_a_401() {
 
     let (report, _) = run("forgets", OPEN, SHOPPING);
     assert_eq!(of_request(&report, "login.replies"), 10.0);
-    assert!((5..10).contains(&figures(&report).errors), "{}", figures(&report).failures());
+    assert!((5..10).contains(&figures(&report).errors), "{}", figures(&report).breakdown.failures);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_stall_shows_in_each_request_that_was_due_during_it() {
     let (report, _) = run("", OPEN, "name = 'ask'\npath = '/stall/{{number}}'\nconnections = 1");
     // The server is slow with only one request of 200.
     assert!(of_request(&report, "ask.p90_us") > 700e3);
-    assert_eq!(of_request(&report, "ask.p90_us"), figures(&report).p90_us);
+    assert_eq!(Some(of_request(&report, "ask.p90_us")), figures(&report).p90_us);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_refused_request_is_an_error_that_ends_its_sequence_and_is_no_finding() {
     let load = figures(&report);
 
     assert_eq!((report.outcome, load.get("wrong_bodies")), (Outcome::Pass, Some(0.0)));
-    assert_eq!(load.failures().by_count(), [("status 503 (order)", load.errors)]);
+    assert_eq!(load.breakdown.failures.by_count(), [("status 503 (order)", load.errors)]);
     assert_eq!(of_request(&report, "order.errors"), load.errors as f64);
     assert_eq!(of_request(&report, "order.replies"), of_request(&report, "receipt.replies"));
 }

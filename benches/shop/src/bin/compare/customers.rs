@@ -58,7 +58,7 @@ pub fn run_load(behaviours: Behaviours, id: &str, request: &str, keys: &str) -> 
         run(Arc::new(cells.remove(0)), World::Inproc, &RunOptions { behaviours, ..RunOptions::default() });
 
     let Some((_, figures)) = report.figures.pop() else { anyhow::bail!("`{id}`: {:?}", report.findings) };
-    ensure!(figures.errors == 0, "`{id}` has lost requests: {}", figures.failures());
+    ensure!(figures.errors == 0, "`{id}` has lost requests: {}", figures.breakdown.failures);
     Ok(figures)
 }
 

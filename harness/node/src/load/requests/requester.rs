@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::allocation::{uncounted, uncounted_future};
-use regatta_scenario::document::Hindrances;
+use regatta_scenario::document::{Hindrances, RequestTimes};
 use regatta_scenario::model::{HttpRequests, Load, RequestClient, Requests};
 
 use super::http::{self, Plan, RequestTotals};
@@ -126,11 +126,11 @@ impl Requester {
         std::mem::take(&mut self.hindrances.lock())
     }
 
-    /// The lines that add the logins before the load to its log.
-    pub(crate) fn log_of_logins(&self) -> String {
+    /// The response times of the logins before the load.
+    pub(crate) fn login_times(&self) -> RequestTimes {
         match &self.client {
-            Client::Http(client) => client.plan.login_times.lock().log(),
-            Client::Function(_) => String::new(),
+            Client::Http(client) => client.plan.login_times.lock().clone(),
+            Client::Function(_) => RequestTimes::default(),
         }
     }
 

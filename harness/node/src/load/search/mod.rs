@@ -13,7 +13,7 @@ mod sustained_tests;
 
 use std::time::Duration;
 
-use regatta_scenario::document::{Figures, SATURATION_RATE, time_text};
+use regatta_scenario::document::{Figures, time_text};
 use regatta_scenario::model::{Goal, Load};
 use tokio::time::Instant;
 
@@ -60,7 +60,7 @@ pub(super) async fn run(
     held.hindrances.add_all(&saturation.trial.hindrances);
     let mut figures =
         Figures { rate, rate_margin: Some(margin), steps: loads.steps, ..held.report(load, &[])? };
-    figures.set(SATURATION_RATE, search.saturation);
+    figures.saturation_rate = Some(search.saturation);
     if !loads.speeds.is_empty() {
         figures.normalized_rate = Some(rate / mean(&loads.speeds).exp());
         figures.normalized_rate_margin = Some(margin.hypot(half_width(&loads.speeds)));
@@ -129,7 +129,7 @@ fn miss(trial: &Trial, length: Duration, goal: &Goal) -> Option<String> {
         let kinds = if trial.failures.total() > 0 { format!(": {}", trial.failures) } else { String::new() };
         Some(format!("it lost {}{kinds}", trial.figures.loss().unwrap_or_default()))
     } else if !trial.holds(Some(goal)) {
-        Some(format!("the p99 was {}", time_text(trial.figures.p99_us)))
+        Some(format!("the p99 was {}", trial.figures.p99_us.map_or("not measured".to_owned(), time_text)))
     } else if growth > length.mul_f64(BACKLOG_MAX) {
         Some(format!("response times grew by {}", time_text(growth.as_secs_f64() * 1e6)))
     } else {

@@ -384,7 +384,7 @@ impl Agent {
         let mut figures =
             load::run(load, &source, to, tally.as_deref(), client.clone(), &self.slices).await?;
         if let Some((figures, client)) = figures.as_mut().zip(client) {
-            figures.log += &client.log_of_logins();
+            figures.breakdown.requests.add_all(&client.login_times());
         }
         Ok(figures)
     }

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use regatta_scenario::document::FORMAT;
-use regatta_scenario::document::{Deselected, Outcome, WrongFile};
+use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
 use regatta_scenario::{Scenario, World};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural};
@@ -19,7 +19,7 @@ use super::previous::PreviousArgs;
 use super::terminal::{Failure, Terminal};
 use super::{orphans, stdout};
 use crate::report::folder;
-use crate::report::json::{Document, document, ending};
+use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Job, Progress, RunOptions, RunReport, run_all};
 use crate::world::{DockerOptions, URL_NOT_NAMED, runs_programs};
@@ -365,7 +365,7 @@ impl Run {
     }
 
     /// Writes the document to the file of `--json`, and into `results/runs` if the project has a folder `results`.
-    fn keep(&self, document: &Document, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+    fn keep(&self, document: &RunDocument, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
         let json = serde_json::to_string_pretty(document)
             .map_err(|error| Failure::new(exit::INTERNAL, error))?
             + "\n";

@@ -1,38 +1,33 @@
 //! The JSON document of `regatta run`.
 
-use regatta_scenario::document::evidence::RunJson;
 use regatta_scenario::document::live::{Ending, Update};
-use regatta_scenario::document::{Deselected, Machine, SCHEMA, ScenarioResult, WrongFile, revision};
+use regatta_scenario::document::{
+    Deselected, Machine, RunDocument, SCHEMA, ScenarioResult, WrongFile, revision,
+};
 use regatta_scenario::name_text;
-use serde::Serialize;
 
 use crate::run::RunReport;
-
-/// A [`RunDocument`](regatta_scenario::document::RunDocument) with the evidence of each run, for which that type has no field.
-#[derive(Serialize)]
-pub(crate) struct Document {
-    schema: &'static str,
-    revision: String,
-    machine: Machine,
-    scenarios: Vec<RunJson>,
-    deselected: Vec<Deselected>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    wrong: Vec<WrongFile>,
-}
 
 /// The document about these runs.
 pub(crate) fn document(
     reports: &[RunReport],
     deselected: Vec<Deselected>,
     wrong: Vec<WrongFile>,
-) -> Document {
-    let run = |report: &RunReport| RunJson {
-        result: result(report),
+) -> RunDocument {
+    let run = |report: &RunReport| ScenarioResult {
         evidence: report.evidence.clone(),
         warnings: report.warnings.clone(),
+        ..result(report)
     };
     let scenarios = reports.iter().map(run).collect();
-    Document { schema: SCHEMA, revision: revision(), machine: machine(reports), scenarios, deselected, wrong }
+    RunDocument {
+        schema: SCHEMA.to_owned(),
+        revision: revision(),
+        machine: machine(reports),
+        scenarios,
+        deselected,
+        wrong,
+    }
 }
 
 /// This machine, with the hosts of the containers if all runs had the same ones.
@@ -48,7 +43,7 @@ pub(crate) fn ending(report: &RunReport) -> Update {
     Update::Ended(Box::new(Ending { result: result(report), again: super::commands::run(report), folder }))
 }
 
-/// One run in the document.
+/// One run without its evidence and warnings, as a manifest and a live view have it.
 pub(super) fn result(report: &RunReport) -> ScenarioResult {
     ScenarioResult {
         name: report.scenario.area_and_name(),
@@ -67,5 +62,7 @@ pub(super) fn result(report: &RunReport) -> ScenarioResult {
         exits: report.exits.clone(),
         exits_left_out: report.exits_left_out,
         waits: report.waits.clone(),
+        evidence: None,
+        warnings: Vec::new(),
     }
 }

@@ -11,7 +11,6 @@ use regatta_perf::report::Report;
 use regatta_perf::results::{self, Document};
 use regatta_perf::self_test::SelfTest;
 use regatta_perf::tiers::Verdict;
-use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::explore::{self, Exploration};
 use regatta_scenario::document::{FORMAT, Machine, RunDocument};
 use serde_json::{Value, json};
@@ -129,22 +128,11 @@ fn documents(project: &Folder) -> Vec<(Value, Value)> {
         ["run.json", "before/manifest.json", "gate/manifest.json"].map(|name| runs.join(name));
     let self_test = self_test_file(project);
     vec![
-        (json_of(&run), read_run(&run)),
+        (json_of(&run), json!(FORMAT.read::<RunDocument>(&run).expect("readable"))),
         (json_of(&bench), json!(read::<Benchmark>(&bench))),
         (json_of(&gate), json!(read::<GateResult>(&gate))),
         (json_of(&self_test), json!(read::<SelfTest>(&self_test))),
     ]
-}
-
-/// [`RunDocument`] has no field for the evidence of a run, so that is read with its own type.
-fn read_run(file: &Path) -> Value {
-    let mut document = json!(FORMAT.read::<RunDocument>(file).expect("readable"));
-    for (index, stored) in json_of(file)["scenarios"].as_array().expect("a list").iter().enumerate() {
-        let evidence: Option<Evidence> =
-            serde_json::from_value(stored["evidence"].clone()).expect("readable");
-        document["scenarios"][index]["evidence"] = json!(evidence);
-    }
-    document
 }
 
 /// A stored value, unless it says how much worse a rate is. If the base's is higher by `x`, the head's is lower by `x / (1 + x)`.

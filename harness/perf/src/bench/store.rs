@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use regatta_scenario::document::ScenarioResult;
 use regatta_scenario::files;
 use regatta_text::name_text;
 
@@ -54,7 +55,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     run.name().clone_into(&mut measurement.benchmark.name);
     let mut lines = Vec::new();
     for (round, run) in &measurement.runs {
-        let mut run = run.clone();
+        let mut run = ScenarioResult { evidence: None, warnings: Vec::new(), ..run.clone() };
         for (load, figures) in &mut run.figures {
             let breakdown = std::mem::take(&mut figures.breakdown);
             if !breakdown.is_empty() {
@@ -134,7 +135,7 @@ fn names(results: &Path) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use regatta_scenario::document::{Figures, ScenarioResult};
+    use regatta_scenario::document::Figures;
 
     use super::*;
     use crate::results::{Document, Origin};

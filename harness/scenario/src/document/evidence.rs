@@ -8,23 +8,6 @@ use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
-use super::ScenarioResult;
-
-/// One run, with the grounds for its outcome.
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct RunJson {
-    /// Its outcome and its figures.
-    #[serde(flatten)]
-    pub result: ScenarioResult,
-    /// What it has examined. Each run that passes has this; one that ended before its checks has not.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub evidence: Option<Evidence>,
-    /// What the file asks for and the run has not tested.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-}
-
 /// What a run has examined and reached.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

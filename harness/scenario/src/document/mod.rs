@@ -42,6 +42,7 @@ pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 pub use usage::NodeUsage;
 
+use evidence::Evidence;
 use format::Format;
 
 use crate::vocabulary::Vocabulary;
@@ -63,7 +64,6 @@ pub struct RunDocument {
     /// The machine.
     pub machine: Machine,
     /// The runs, in order.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<evidence::RunJson>"))]
     pub scenarios: Vec<ScenarioResult>,
     /// The cells that were not run.
     pub deselected: Vec<Deselected>,
@@ -81,10 +81,11 @@ pub struct SuiteInfo {
     pub machine: Machine,
 }
 
-/// One run. A field that another version of the program does not write has its default.
+/// One run, with the grounds for its outcome.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+// Another version of the program may not write every field.
 #[serde(default)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default, rename = "RunJson"))]
 pub struct ScenarioResult {
     /// Area and name: `order/eight-senders`.
     pub name: String,
@@ -120,6 +121,12 @@ pub struct ScenarioResult {
     pub exits_left_out: u64,
     /// If the run did not pass: the processes that waited long for a reply, deadlocks first.
     pub waits: Vec<ProcessWait>,
+    /// What it has examined. Each run that passes has this; one that ended before its checks has not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
+    /// What the file asks for and the run has not tested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A file with mistakes: nothing in it was run.

@@ -14,7 +14,6 @@ use crate::tiers::counts::{CountResult, Counts, Growth};
 use crate::tiers::exact::ExactResult;
 use crate::tiers::paired::PairedComparison;
 use crate::tiers::rule::PairedResult;
-use crate::tiers::sides::SAME_PROGRAM;
 use crate::tiers::{Metric, Verdict, losing_load};
 
 const UNJUDGED: &str = "no metric has a verdict on the base";
@@ -115,10 +114,8 @@ impl GateResult {
                 "the base is this very commit: both builds have the same sources",
             ));
         }
-        let notes = self.paired.iter().flat_map(|paired| &paired.metrics).flat_map(|result| &result.notes);
-        warnings.extend(
-            notes.filter(|note| note.starts_with(SAME_PROGRAM)).map(|note| Note::new(Status::Warning, note)),
-        );
+        let same_programs = self.paired.iter().flat_map(|paired| &paired.same_programs);
+        warnings.extend(same_programs.map(|text| Note::new(Status::Warning, text)));
         if self.is_base_unjudged() {
             warnings.push(Note::new(Status::Inconclusive, UNJUDGED));
         }
@@ -259,9 +256,7 @@ fn paired_section(of: &PairedComparison) -> Section {
             format!("{} to {}", share(bounds.0), share(bounds.1)),
             limit(&of.metric),
         ];
-        // The summary has the others.
-        let notes = of.notes.iter().filter(|note| !note.starts_with(SAME_PROGRAM));
-        at_level(test(of.verdict, &of.metric.name, cells, notes.cloned().collect()), of.metric.level)
+        at_level(test(of.verdict, &of.metric.name, cells, of.notes.clone()), of.metric.level)
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "interval", "limit"];
     // A loss that the tier has added has no ratio, and is in the section of lost requests.

@@ -278,6 +278,7 @@ mod tests {
             seconds: 1.0,
             result: Evidence::Paired(PairedComparison {
                 metrics,
+                same_programs: Vec::new(),
                 second_round: None,
                 health: Vec::new(),
                 rounds: Vec::new(),

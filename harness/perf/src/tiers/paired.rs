@@ -26,6 +26,9 @@ use crate::trial::{Arm, Health, HealthMonitor, NamedFigures, turns};
 pub struct PairedComparison {
     /// Each metric. The `errors` of each load that has lost requests follow those of the file.
     pub metrics: Vec<PairedResult>,
+    /// A sentence for each part of the service for which both sides run the same program, so that nothing is compared.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub same_programs: Vec<String>,
     /// Only from earlier releases: the figures of a second round, if there was one.
     pub second_round: Option<Vec<PairedResult>>,
     /// The state of the machine in each round. Only earlier releases had more than one.
@@ -127,7 +130,13 @@ pub(crate) fn compare(
     if doubt.is_none() {
         metrics[0].notes.extend(blocks.replaced());
     }
-    Ok(PairedComparison { metrics, second_round: None, health: vec![health], rounds: vec![blocks.done] })
+    Ok(PairedComparison {
+        metrics,
+        same_programs: Vec::new(),
+        second_round: None,
+        health: vec![health],
+        rounds: vec![blocks.done],
+    })
 }
 
 /// The metrics for which more blocks can change the verdict of the gate.

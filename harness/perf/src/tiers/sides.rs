@@ -20,18 +20,25 @@ use crate::suite::{Base, Program, Suite};
 use crate::trial::Arm;
 
 /// How a remark begins that says that nothing is compared for a part of the service.
-pub(crate) const SAME_PROGRAM: &str = "both sides run the same program";
+const SAME_PROGRAM: &str = "both sides run the same program";
 
 /// Both builds, ready to be compared.
 pub(crate) struct Sides {
     pub(crate) pair: Pair,
     scenario: Scenario,
-    /// What a reader must know about the comparison.
-    remarks: Vec<String>,
-    /// Whether anything that the sides run can differ.
-    can_differ: bool,
+    differences: Differences,
     /// Holds the base's scenario, if that is not the head's file.
     _folder: TempDir,
+}
+
+/// What a reader must know about the programs of the two sides.
+struct Differences {
+    /// Where both sides run the same program, each as a sentence.
+    same: Vec<String>,
+    /// Where the base has run its own `[[process]]`, as a sentence.
+    changed: Option<String>,
+    /// Whether anything that the sides run can differ.
+    can_differ: bool,
 }
 
 impl Sides {
@@ -81,9 +88,10 @@ impl Sides {
             fs::write(&base_file, table.to_string())?;
         }
 
-        let (mut remarks, programs_differ) = compare_programs(&scenario, &base_scenario[0]);
+        let mut differences = compare_programs(&scenario, &base_scenario[0]);
+        differences.can_differ |= base.has_suite;
         if scenario.programs().next().is_none() && head.program.id() == base.program.id() {
-            remarks.push(format!("{SAME_PROGRAM}: the two builds of the suite are identical"));
+            differences.same.push(format!("{SAME_PROGRAM}: the two builds of the suite are identical"));
         }
         let arm = |program: &Program, scenario: PathBuf| Arm {
             program: head.placed(program),
@@ -96,7 +104,7 @@ impl Sides {
             metrics,
             timeout: scenario.timeout,
         };
-        Ok(Self { pair, scenario, remarks, can_differ: base.has_suite || programs_differ, _folder: folder })
+        Ok(Self { pair, scenario, differences, _folder: folder })
     }
 
     /// Adds to the result what it does not show by itself.
@@ -109,7 +117,7 @@ impl Sides {
                         .to_owned(),
                 );
             }
-            if !self.can_differ {
+            if !self.differences.can_differ {
                 result.doubt(&[
                     "nothing that is measured comes from this project, so no change of it can show"
                         .to_owned(),
@@ -117,8 +125,9 @@ impl Sides {
             }
         }
         if let Some(first) = comparison.metrics.first_mut() {
-            first.notes.extend_from_slice(&self.remarks);
+            first.notes.extend(self.differences.changed.clone());
         }
+        comparison.same_programs.clone_from(&self.differences.same);
     }
 }
 
@@ -168,8 +177,7 @@ fn programs(scenario: &mut Table) -> impl Iterator<Item = &mut Table> {
     processes.filter_map(Value::as_table_mut).filter(|process| process.contains_key("command"))
 }
 
-/// The remarks on the programs of both sides, and whether any program can differ between them.
-fn compare_programs(head: &Scenario, base: &Scenario) -> (Vec<String>, bool) {
+fn compare_programs(head: &Scenario, base: &Scenario) -> Differences {
     let mut same = Vec::new();
     let mut changed = Vec::new();
     let mut can_differ = false;
@@ -188,12 +196,10 @@ fn compare_programs(head: &Scenario, base: &Scenario) -> (Vec<String>, bool) {
         let nodes: Vec<_> = processes.iter().map(|process| format!("`{}`", name_text(&process.on))).collect();
         (!nodes.is_empty()).then(|| nodes.join(", "))
     };
-    let remarks = [
-        on(&same).map(|nodes| {
-            format!("{SAME_PROGRAM} on {nodes}, because its [[process]] does not name `{{{{project}}}}`")
-        }),
-        on(&changed)
-            .map(|nodes| format!("the [[process]] on {nodes} has changed, and the base has run its own")),
-    ];
-    (remarks.into_iter().flatten().collect(), can_differ)
+    let same = on(&same).map(|nodes| {
+        format!("{SAME_PROGRAM} on {nodes}, because its [[process]] does not name `{{{{project}}}}`")
+    });
+    let changed = on(&changed)
+        .map(|nodes| format!("the [[process]] on {nodes} has changed, and the base has run its own"));
+    Differences { same: Vec::from_iter(same), changed, can_differ }
 }

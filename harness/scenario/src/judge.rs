@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::condition::{Condition, ConditionError, Coverage, Observation, Undecided};
+use crate::document::finding::Breach;
 use crate::document::live::Stage;
 use crate::model::{Expectation, Rule};
 
@@ -11,7 +12,7 @@ use crate::model::{Expectation, Rule};
 #[derive(Debug, Default, Clone)]
 pub struct Verdict {
     /// Why the expectation has failed, if it has. This is final.
-    pub failed: Option<String>,
+    pub failed: Option<Breach>,
     /// Set if the verdict would differ for another rate in the interval of a search.
     undecided: Option<Undecided>,
     /// Whether it was met at some time.
@@ -72,7 +73,7 @@ impl Verdict {
             Rule::Finally { after: None, .. } => return false,
             Rule::Finally { .. } => {
                 self.closed = true;
-                self.judge_once(condition, observation, "did not hold after its point");
+                self.judge_once(condition, observation, Breach::FalseAfterPoint);
                 return self.failed.is_none();
             }
             _ => self.closed = window.closed,
@@ -111,7 +112,7 @@ impl Verdict {
             && let Some(why) = error.mistake()
             && (is_never || error.is_too_costly())
         {
-            self.failed = Some(format!("cannot be evaluated {} s into the run ({why})", seconds(now)));
+            self.failed = Some(Breach::Mistake { at: now, error: why.to_string() });
             return false;
         }
 
@@ -123,10 +124,8 @@ impl Verdict {
 
         match &expectation.rule {
             Rule::Always(_) if waits_for_load => {}
-            Rule::Always(_) if !holds => {
-                self.failed = Some(format!("did not hold {} s into the run", seconds(now)));
-            }
-            Rule::Never(_) if holds => self.failed = Some(format!("held {} s into the run", seconds(now))),
+            Rule::Always(_) if !holds => self.failed = Some(Breach::FalseAt(now)),
+            Rule::Never(_) if holds => self.failed = Some(Breach::TrueAt(now)),
             Rule::Sometimes(_) if holds => return !std::mem::replace(&mut self.met, true),
             Rule::Eventually { within, .. } => {
                 let in_time = |at: Duration| within.is_none_or(|within| at <= since + within);
@@ -135,7 +134,7 @@ impl Verdict {
                     return !std::mem::replace(&mut self.met, true);
                 }
                 if let Some(within) = within.filter(|_| !in_time(now)) {
-                    self.failed = Some(format!("did not hold within {} s", seconds(within)));
+                    self.failed = Some(Breach::Late(within));
                 }
             }
             _ => {}
@@ -150,37 +149,33 @@ impl Verdict {
             return;
         }
         let why = match &expectation.rule {
-            _ if since.is_none() => "was never judged: the point that it counts from was not reached",
+            _ if since.is_none() => Breach::PointNotReached,
             Rule::Finally { condition, .. } if !self.closed => {
-                return self.judge_once(condition, last, "does not hold at the end");
+                return self.judge_once(condition, last, Breach::FalseAtEnd);
             }
-            Rule::Sometimes(_) if !self.met => "held in no observation",
-            Rule::Eventually { .. } if self.holds_since.is_none() => "does not hold at the end",
-            Rule::Always(_) | Rule::Never(_) if self.observations == 0 => {
-                "was never judged: no observation fell into its window"
-            }
+            Rule::Sometimes(_) if !self.met => Breach::NeverTrue,
+            Rule::Eventually { .. } if self.holds_since.is_none() => Breach::FalseAtEnd,
+            Rule::Always(_) | Rule::Never(_) if self.observations == 0 => Breach::NoObservation,
             Rule::Always(_) if self.last.as_ref().is_some_and(|(_, value)| value.is_err()) => {
-                "was never judged: a load had no figures by the end of its window"
+                Breach::NoFigures
             }
-            Rule::Never(_) if !self.had_value => {
-                "was never judged: the condition had a value in no observation"
-            }
+            Rule::Never(_) if !self.had_value => Breach::NoValue,
             Rule::Never(condition) => {
                 let Some(part) = self.coverage.never_had_value(condition) else { return };
-                &format!("was not fully judged: `{part}` had a value in no observation")
+                Breach::PartWithoutValue(part)
             }
             _ => return,
         };
-        self.failed = Some(why.to_owned());
+        self.failed = Some(why);
     }
 
     /// Fails for the reason `otherwise` unless the condition holds.
-    fn judge_once(&mut self, condition: &Condition, observation: &Arc<Observation>, otherwise: &str) {
+    fn judge_once(&mut self, condition: &Condition, observation: &Arc<Observation>, otherwise: Breach) {
         self.undecided = condition.undecided(observation);
         self.observations += 1;
         if !self.coverage.evaluate(condition, observation).unwrap_or(false) {
             self.broken_by = Some(observation.clone());
-            self.failed = Some(otherwise.to_owned());
+            self.failed = Some(otherwise);
         }
     }
 
@@ -212,10 +207,6 @@ impl Verdict {
     pub fn values(&self, expectation: &Expectation) -> Option<String> {
         Some(expectation.rule.condition()?.explain(self.broken_by.as_ref()?).to_string())
     }
-}
-
-fn seconds(duration: Duration) -> String {
-    format!("{:.2}", duration.as_secs_f64())
 }
 
 #[cfg(test)]
@@ -266,7 +257,7 @@ mod tests {
     fn always_fails_at_the_first_observation_that_breaks_it() {
         assert!(judged(Rule::Always(condition("nodes.size() == 2")), &[2, 2]).failed.is_none());
         let broken = judged(Rule::Always(condition("nodes.size() == 2")), &[2, 1, 2]);
-        assert!(broken.failed.expect("fails").contains("1.00 s"));
+        assert!(broken.failed.expect("fails").to_string().contains("1.00 s"));
     }
 
     #[test]
@@ -331,7 +322,7 @@ mod tests {
             verdict.look(&expectation, OPEN, Duration::from_secs(1), &step("ok", reply));
         }
         verdict.end(&expectation, Some(Duration::ZERO), &step("ok", &Value::Null));
-        verdict.failed
+        verdict.failed.map(|breach| breach.to_string())
     }
 
     #[test]
@@ -353,7 +344,10 @@ mod tests {
     #[test]
     fn a_condition_that_is_too_costly_is_not_tried_again() {
         let doubled = format!("['a']{}.size() == 1", ".map(a, a + a)".repeat(40));
-        let failed = judged(Rule::Sometimes(condition(&doubled)), &[1, 2]).failed.expect("it has no value");
+        let failed = judged(Rule::Sometimes(condition(&doubled)), &[1, 2])
+            .failed
+            .expect("it has no value")
+            .to_string();
         assert!(failed.starts_with("cannot be evaluated 0.00 s into the run (it takes more"), "{failed}");
     }
 
@@ -378,7 +372,7 @@ mod tests {
         assert!(judged(Rule::Always(condition("nodes[5].name == 'n5'")), &[2]).failed.is_some());
         let never = || Rule::Never(condition("nodes[5].name == 'n5'"));
         let failed = judged(never(), &[2, 3]).failed.expect("it says nothing about anything");
-        assert!(failed.contains("had a value in no observation"), "{failed}");
+        assert_eq!(failed, Breach::NoValue);
         assert!(judged(never(), &[2, 6, 2]).failed.is_some(), "it held");
         assert!(judged(Rule::Never(condition("nodes[1].name == 'n5'")), &[1, 2]).failed.is_none());
     }

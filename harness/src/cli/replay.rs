@@ -13,7 +13,7 @@ use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
-use crate::run::{DIGEST, Job, RunOptions, break_at, programs};
+use crate::run::{Job, RunOptions, break_at, programs};
 
 /// Why two digests differ.
 const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
@@ -99,11 +99,7 @@ impl Replay {
             writeln!(terminal.err, "note: it ran at revision {before}, and this is {revision}");
         }
 
-        let twice = self.break_at.is_none()
-            && then
-                .findings
-                .iter()
-                .any(|found| found.what == DIGEST || found.message.starts_with(programs::DIVERGES));
+        let twice = self.break_at.is_none() && manifest.twice;
         let job = Job { scenario: Arc::new(scenario), world, seed, twice };
         let width = job.scenario.full_title().chars().count();
         let mut reporter = Reporter::new(&mut terminal.out, width, 1, false);
@@ -120,7 +116,7 @@ impl Replay {
             && manifest.is_of_this_build();
         let diverges = differs && must_repeat && job.scenario.has_only_commands();
         if diverges && !twice {
-            programs::overrule(&mut report, format!("{}\n{}", programs::DIVERGES, programs::WHY_IT_DIVERGES));
+            programs::overrule_as_divergent(&mut report, programs::WHY_IT_DIVERGES);
         }
         reporter.end(&report, true);
         if let Some(root) = &self.report

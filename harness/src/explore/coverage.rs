@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use regatta_os::files::NOT_CUT;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{CheckResult, Examined};
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
@@ -13,7 +12,7 @@ use regatta_text::plural;
 use super::failed_faults::FailedFaults;
 use super::remarks::Remarks;
 use super::source::Source;
-use crate::run::{RunReport, Skip, Undone, body_checks, finding_about};
+use crate::run::{RemarkKind, RunReport, Skip, Undone, body_checks, finding_about};
 
 /// The most expectations of one source that are counted. Only a generator that invents ids can have more.
 const CHECKS_MAX: usize = 10_000;
@@ -86,8 +85,8 @@ impl Coverage {
 
             // A check whose failure is blamed on a known bug says nothing about other bugs.
             let failure = finding_about(report, &expectation.id).zip(report.known.as_ref());
-            let is_excused =
-                failure.is_some_and(|(failure, known)| known.consequences.contains(&failure.what));
+            let is_excused = failure
+                .is_some_and(|(failure, known)| known.consequences.contains(&failure.subject.to_string()));
             let skip = report.skipped(expectation).map(|(skip, _)| skip);
             counts.add(skip.or(is_excused.then_some(Skip::NoVerdict)), has_faults);
         }
@@ -104,10 +103,11 @@ impl Coverage {
 
         self.failed_faults.add(report, seed);
         if self.not_cut.is_none() {
-            self.not_cut = report.notes.iter().find(|note| note.starts_with(NOT_CUT)).cloned();
+            let note = report.notes.iter().find(|note| note.kind == RemarkKind::NotCut);
+            self.not_cut = note.map(|note| note.text.clone());
         }
         if report.outcome == Outcome::Pass {
-            let notes = report.notes.iter().filter(|note| !note.starts_with(NOT_CUT));
+            let notes = report.notes.iter().filter(|note| note.kind != RemarkKind::NotCut);
             self.notes.add(notes, report, seed, has_added_faults);
             self.warnings.add(report.warnings.iter(), report, seed, has_added_faults);
         }

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::model::{Action, FaultKind, Nemesis, NodeFault, Scenario};
 use regatta_text::name_text;
 
-use crate::run::{FAULT_FAILED, RunReport};
+use crate::run::{RemarkKind, RunReport};
 
 /// What has become of the commands of one source, by the name of their fault.
 #[derive(Default)]
@@ -62,9 +63,12 @@ fn ids_of(defined: usize, scenario: &Scenario) -> impl Iterator<Item = &str> {
 }
 
 fn why_failed<'a>(report: &'a RunReport, name: &str) -> Option<&'a str> {
-    let what = format!("fault `{}`", name_text(name));
-    let start = format!("the {what} {FAULT_FAILED}: ");
+    let subject = Subject::Fault { name: Some(name.to_owned()) };
     let not_started =
-        report.findings.iter().find(|found| found.what == what).map(|found| found.message.as_str());
-    report.warnings.iter().find_map(|warning| warning.strip_prefix(&start)).or(not_started)
+        report.findings.iter().find(|found| found.subject == subject).map(|found| found.message.as_str());
+    let failed = report.warnings.iter().find_map(|warning| match &warning.kind {
+        RemarkKind::FailedFault { name: failed, why } if failed == name => Some(why.as_str()),
+        _ => None,
+    });
+    failed.or(not_started)
 }

@@ -10,6 +10,7 @@ use std::thread;
 
 use parking_lot::Mutex;
 use regatta_scenario::document::explore::{Discovery, Exploration, Extent, Phase};
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::Tolerance;
@@ -20,7 +21,7 @@ use super::TICK;
 use super::source::read;
 use super::tally::{Example, Tally, describe, failure};
 use crate::report::{commands, entities, folder};
-use crate::run::{DIGEST, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN, Signature};
+use crate::run::{Job, RunOptions, RunReport, STANDSTILL_MIN, Signature};
 use crate::shrink::{self, Ended, ShrinkError, Size};
 
 /// The folder of the files, beside those of runs.
@@ -136,7 +137,7 @@ impl Case<'_> {
         self.discovery.before = Some(extent(Size::of(&whole)));
         // First the whole file, so that it is there even if the command is killed.
         let mut scenario = self.write(&whole.about(&self.about()).text())?;
-        let repeats = self.discovery.finding.what != DIGEST;
+        let repeats = self.discovery.finding.subject != Subject::Digest;
         if shrinks
             && repeats
             && !self.options.is_stopped()
@@ -146,7 +147,8 @@ impl Case<'_> {
         }
 
         let seed = scenario.seed.unwrap_or(self.example.seed);
-        let standstill_max = (self.discovery.finding.what == STANDSTILL).then_some(STANDSTILL_MIN);
+        let standstill_max =
+            (self.discovery.finding.subject == Subject::Standstill).then_some(STANDSTILL_MIN);
         let job = Job { world: scenario.searched_in(), scenario, seed, twice: !repeats };
         let options = RunOptions { standstill_max, ..self.options.clone() };
         let mut report = job.run(&options);
@@ -175,7 +177,10 @@ impl Case<'_> {
     /// Whether the finding of another run shows this bug.
     fn is_same(&self, finding: &Finding) -> bool {
         let own = &self.discovery.finding;
-        if own.what == DIGEST { finding.what == DIGEST } else { Signature::of(finding) == Signature::of(own) }
+        match own.subject {
+            Subject::Digest => finding.subject == Subject::Digest,
+            _ => Signature::of(finding) == Signature::of(own),
+        }
     }
 
     /// Notes how often a file in real time has the finding again, beginning with the run `first`. Returns a run that has it.

@@ -8,7 +8,7 @@ use regatta_node::history::masked;
 use regatta_text::plural;
 
 use super::tally::kind_of;
-use crate::run::{HALF_RECOVERED, MAY_LOOP, RESTARTED, RunReport, USUAL_UNDER_FAULTS};
+use crate::run::{Remark, RemarkKind, RunReport};
 
 /// The most remarks that are told apart.
 const REMARKS_MAX: usize = 10_000;
@@ -37,11 +37,13 @@ impl Class {
 pub(super) struct Remarks {
     runs: BTreeMap<Class, u64>,
     /// By their text without numbers.
-    all: BTreeMap<String, Remark>,
+    all: BTreeMap<String, Counted>,
     left_out: u64,
 }
 
-struct Remark {
+/// A remark, and the runs that have had it.
+struct Counted {
+    is_sign_of_bug: bool,
     /// As the run with the lowest seed has it.
     text: String,
     seed: u64,
@@ -53,7 +55,7 @@ struct Remark {
 impl Remarks {
     pub(super) fn add<'a>(
         &mut self,
-        texts: impl Iterator<Item = &'a String>,
+        remarks: impl Iterator<Item = &'a Remark>,
         report: &RunReport,
         seed: u64,
         has_added_faults: bool,
@@ -72,8 +74,8 @@ impl Remarks {
         // Remarks of one run that differ only in numbers, as those about `n1` and `n2` do, stay apart.
         let mut repeats: BTreeMap<String, u64> = BTreeMap::new();
         // The search has its own lines for the checks and faults that those leave out.
-        let is_usual = |text: &str| has_added_faults && USUAL_UNDER_FAULTS.iter().any(|it| text.contains(it));
-        for text in texts.filter(|text| !is_usual(text)) {
+        let remarks = remarks.filter(|remark| !(has_added_faults && is_usual_under_faults(&remark.kind)));
+        for Remark { kind, text } in remarks {
             let shape = masked(text);
             let repeat = repeats.entry(shape.clone()).and_modify(|it| *it += 1).or_default();
             let key = format!("{shape} {repeat}");
@@ -81,7 +83,13 @@ impl Remarks {
                 self.left_out += 1;
                 continue;
             }
-            let new = || Remark { text: text.clone(), seed, varies: false, runs: BTreeMap::new() };
+            let new = || Counted {
+                is_sign_of_bug: is_sign_of_bug(kind),
+                text: text.clone(),
+                seed,
+                varies: false,
+                runs: BTreeMap::new(),
+            };
             let remark = self.all.entry(key).or_insert_with(new);
             remark.varies |= remark.text != *text;
             if seed < remark.seed {
@@ -94,19 +102,26 @@ impl Remarks {
 
     /// Those that all runs of some class have had, and each sign of a bug.
     pub(super) fn shown(&self) -> Vec<String> {
-        let shown = self.all.values().filter_map(|Remark { text, seed, varies, runs }| {
+        let shown = self.all.values().filter_map(|Counted { is_sign_of_bug, text, seed, varies, runs }| {
             let (count, all) = (runs[&Class::All], self.runs[&Class::All]);
             if count == all && !varies {
                 return Some(text.clone());
             }
             let is_common =
                 runs.iter().any(|(class, runs)| *runs >= class.runs_min() && *runs == self.runs[class]);
-            let is_sign_of_bug =
-                text.starts_with(HALF_RECOVERED) || text.starts_with(RESTARTED) || text.contains(MAY_LOOP);
-            (is_common || is_sign_of_bug)
+            (is_common || *is_sign_of_bug)
                 .then(|| format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run")))
         });
         let more = (self.left_out > 0).then(|| format!("{} more were too many to compare", self.left_out));
         shown.chain(more).collect()
     }
+}
+
+/// Random faults do this to any service: steps fail, and strikes find no node.
+const fn is_usual_under_faults(kind: &RemarkKind) -> bool {
+    matches!(kind, RemarkKind::ToleratedStep | RemarkKind::SkippedCheck | RemarkKind::MissedAim)
+}
+
+const fn is_sign_of_bug(kind: &RemarkKind) -> bool {
+    matches!(kind, RemarkKind::HalfRecovered | RemarkKind::Restarted | RemarkKind::MayLoop)
 }

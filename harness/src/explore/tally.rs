@@ -8,14 +8,13 @@ use std::time::Duration;
 use regatta_node::instrument::library_situations;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
 
 use super::coverage::Coverage;
 use super::known;
 use super::source::Source;
-use crate::run::{
-    DIGEST, LIMIT, RunReport, STANDSTILL, Signature, Undone, declared_situations, line_to_set_aside,
-};
+use crate::run::{RunReport, Signature, Undone, declared_situations, line_to_set_aside};
 
 /// The most findings that are told apart. Runs with others are only counted.
 const FINDINGS_MAX: usize = 100;
@@ -83,10 +82,10 @@ struct Group {
 
 impl Group {
     fn of(finding: &Finding, source: usize) -> Self {
-        match finding.what.as_str() {
-            DIGEST => Self { source: None, signature: None },
-            what => Self {
-                source: (what.starts_with("step ") || what == "timeout").then_some(source),
+        match &finding.subject {
+            Subject::Digest => Self { source: None, signature: None },
+            subject => Self {
+                source: matches!(subject, Subject::Step { .. } | Subject::Timeout).then_some(source),
                 signature: Some(Signature::of(finding)),
             },
         }
@@ -160,7 +159,7 @@ impl Tally {
         known::count(&mut document.sources[source].known, &report);
 
         let failure = failure(&report);
-        let limit = report.findings.iter().find(|finding| finding.what == LIMIT);
+        let limit = report.findings.iter().find(|finding| finding.subject == Subject::Limit);
         let is_known = report.is_known() && limit.is_none();
         let is_unjudged = failure.is_none() && report.outcome != Outcome::Pass && !is_known;
         let count = |runs: &mut Runs| {
@@ -169,7 +168,8 @@ impl Tally {
             runs.known += u64::from(is_known);
             runs.unjudged += u64::from(is_unjudged);
             runs.partly_judged += u64::from(report.outcome == Outcome::Pass && report.is_partly_judged);
-            runs.repeated += u64::from(twice && report.findings.iter().all(|it| it.what == DIGEST));
+            runs.repeated +=
+                u64::from(twice && report.findings.iter().all(|it| it.subject == Subject::Digest));
         };
         count(&mut document.runs);
         count(&mut document.sources[source].runs);
@@ -195,11 +195,8 @@ impl Tally {
         // Without a digest, the run was given up while a thread blocked.
         self.standstills += u64::from(report.digest.is_none());
 
-        // The first line names the call, so there are no more limits than calls.
         let limits = &mut self.document.limits;
-        let is_same = |known: &Discovery| {
-            known.finding.real().message.lines().next() == limit.real().message.lines().next()
-        };
+        let is_same = |known: &Discovery| known.finding.kind == limit.kind;
         let index = limits.iter().position(is_same).unwrap_or_else(|| {
             limits.push(Discovery::new(limit.clone(), self.document.duration_ms));
             limits.len() - 1
@@ -208,7 +205,7 @@ impl Tally {
     }
 
     fn add_finding(&mut self, finding: &Finding, source: usize, seed: u64, report: &RunReport) {
-        self.standstills += u64::from(finding.what == STANDSTILL);
+        self.standstills += u64::from(finding.subject == Subject::Standstill);
         let name = self.document.sources[source].name.clone();
         let example = Example {
             scenario: report.scenario.clone(),
@@ -257,7 +254,7 @@ pub(super) fn failure(report: &RunReport) -> Option<&Finding> {
     report
         .failure()
         .filter(|_| !report.is_known())
-        .or_else(|| report.findings.iter().find(|finding| finding.what == DIGEST))
+        .or_else(|| report.findings.iter().find(|finding| finding.subject == Subject::Digest))
 }
 
 /// Shows a finding as this run has it.
@@ -267,7 +264,7 @@ pub(super) fn describe(discovery: &mut Discovery, finding: &Finding, report: &Ru
 
     let failed = report.undone_commands().into_iter().filter(|(_, why)| *why == Undone::Failed);
     let failed = failed.map(|(step, _)| format!("the command of `{step}` has failed in this run"));
-    discovery.run_notes = report.notes.iter().cloned().chain(failed).collect();
+    discovery.run_notes = report.notes.iter().map(|note| note.text.clone()).chain(failed).collect();
 }
 
 /// The kind of the fault that a timeline calls by this name, which is its id if it has one.

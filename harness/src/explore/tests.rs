@@ -424,7 +424,11 @@ fn a_run_mentions_the_panic_of_a_task_that_no_expectation_looks_for() {
     };
 
     let passed = run("{ sleep = '10ms' }");
-    assert!(passed.outcome == Outcome::Pass && passed.notes[0].contains("a real bug"), "{:?}", passed.notes);
+    assert!(
+        passed.outcome == Outcome::Pass && passed.notes[0].text.contains("a real bug"),
+        "{:?}",
+        passed.notes
+    );
     let failed = run("{ await = 'names.size() == 1', within = '10ms' }").findings;
     assert!(failed[0].values.as_ref().is_some_and(|values| values.ends_with("a real bug")), "{failed:?}");
 }

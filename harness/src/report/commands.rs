@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use regatta_scenario::document::finding::Subject;
 use regatta_text::shell::quoted;
 
-use crate::run::{DIGEST, RunReport};
+use crate::run::RunReport;
 
 /// The command that runs the same again.
 pub(crate) fn run(report: &RunReport) -> String {
-    run_with(report, report.findings.iter().any(|finding| finding.what == DIGEST))
+    run_with(report, report.findings.iter().any(|finding| finding.subject == Subject::Digest))
 }
 
 /// The same, with or without a second run for comparison.

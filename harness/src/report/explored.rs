@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use owo_colors::Style;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::swarm;
 use regatta_text::{name_text, plural};
 
@@ -53,11 +54,8 @@ impl Progress {
             let message = finding.message.lines().next().unwrap_or_default();
             let run = format!("{}, seed {}, after {}", sources[0], seeds[0], time(*found_after_ms));
             // On one line with its message, the name of that check would read as a contradiction.
-            let check = if finding.what == crate::run::EXITED {
-                String::new()
-            } else {
-                format!("{}: ", finding.what)
-            };
+            let check =
+                if finding.subject == Subject::Exit { String::new() } else { format!("{}: ", finding.what) };
             entry(out, "found", style(finding.outcome), &format!("{check}{message} ({run})"));
         }
         self.announced = exploration.findings.len();

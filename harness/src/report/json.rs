@@ -16,7 +16,7 @@ pub(crate) fn document(
 ) -> RunDocument {
     let run = |report: &RunReport| ScenarioResult {
         evidence: report.evidence.clone(),
-        warnings: report.warnings.clone(),
+        warnings: report.warnings(),
         ..result(report)
     };
     let scenarios = reports.iter().map(run).collect();

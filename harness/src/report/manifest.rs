@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use regatta_scenario::document::format::Format;
-use regatta_scenario::document::{ScenarioResult, revision};
+use regatta_scenario::document::{Finding, ScenarioResult, revision};
 use regatta_text::{files, name_text};
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,7 @@ use crate::run::RunReport;
 /// The file with the [`Manifest`].
 pub(crate) const MANIFEST: &str = "run.json";
 
-const SCHEMA: &str = "regatta.failure/5";
+const SCHEMA: &str = "regatta.failure/6";
 const FORMAT: Format = Format::new(SCHEMA);
 /// How much of the program is read to identify its build.
 const HEAD_BYTES: u64 = 64 << 10;
@@ -46,6 +46,9 @@ pub(crate) struct Manifest {
     /// How many times longer the time limits were, if not once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time_factor: Option<NonZeroU32>,
+    /// Whether the run has differed from a second run, so that only two runs show its finding.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) twice: bool,
     /// The previous build, if some nodes ran one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) previous: Option<Previous>,
@@ -86,6 +89,7 @@ impl Manifest {
             cell_index: report.scenario.cell_index,
             planted: report.planted.map(str::to_owned),
             time_factor: report.time_factor,
+            twice: report.findings.iter().any(Finding::is_about_repeating),
             previous: report.previous.as_ref().map(|previous| Previous {
                 program: previous.program().to_string_lossy().into_owned(),
                 commit: previous.commit().map(str::to_owned),
@@ -181,5 +185,27 @@ fn is_same(a: &Path, b: &Path) -> bool {
     match (fs::canonicalize(a), fs::canonicalize(b)) {
         (Ok(a), Ok(b)) => a == b,
         _ => a == b,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_run_that_has_not_repeated_is_replayed_twice() {
+        for (what, message, twice) in [
+            ("digest", "the digests differ", true),
+            ("a limit of the harness", "the programs do not repeat with the same seed\nlook", true),
+            ("a limit of the harness", "the simulator does not model `fork`", false),
+        ] {
+            let run = json!({ "findings": [{ "outcome": "invalid", "what": what, "message": message }] });
+            let stored =
+                json!({ "schema": "regatta.failure/5", "revision": "", "cell_index": 0, "run": run });
+            let manifest: Manifest = FORMAT.parse(&stored.to_string()).expect("it opens");
+            assert_eq!(manifest.twice, twice, "{message}");
+        }
     }
 }

@@ -2,34 +2,37 @@
 
 use std::time::Duration;
 
+use regatta_scenario::document::finding::Kind;
 use regatta_scenario::document::{Finding, Outcome};
 
-/// The time of the first failure. `None` if it names no time, as with a check of the whole history.
+/// The time of the first failure. `None` if it has no time, as with a check of the whole history.
 ///
-/// Like the keys of entities, it is taken from the texts, so it is the time that the reader sees.
+/// The report rounds times. Whatever seems to the reader to have the time of the failure still belongs to it.
 pub(super) fn of_failure(findings: &[Finding]) -> Option<Duration> {
     let first = findings.iter().find(|finding| finding.outcome == Outcome::Fail)?;
-    [&first.message].into_iter().chain(&first.values).find_map(|text| time_in(text))
-}
-
-/// The end of the time that the text names: it is rounded to its last digit.
-fn time_in(text: &str) -> Option<Duration> {
-    let of_check = text.split_once(" s into the run").and_then(|(before, _)| before.rsplit(' ').next());
-    let of_panic = || text.split_once(" panicked at ")?.1.split(' ').next();
-    let number = of_check.or_else(of_panic)?;
-    let decimals = i32::try_from(number.split_once('.')?.1.len()).ok()?;
-    Duration::try_from_secs_f64(number.parse::<f64>().ok()? + 0.1_f64.powi(decimals)).ok()
+    let step_s = if matches!(first.kind, Kind::Condition { .. }) { 0.01 } else { 0.001 };
+    Duration::try_from_secs_f64(((first.at_s? / step_s).round() + 1.0) * step_s).ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use regatta_scenario::document::finding::{Breach, Panic, Subject};
+
     use super::*;
 
     #[test]
     fn the_time_of_a_check_or_a_panic_counts_up_to_its_last_digit() {
-        let millis = |text| time_in(text).map(|time| (time.as_secs_f64() * 1e3).round() as u64);
-        assert_eq!(millis("`always` did not hold 3.04 s into the run: false"), Some(3_050));
-        assert_eq!(millis("`cart` on n1 panicked at 1.554 s: it is empty"), Some(1_555));
-        assert_eq!(millis("a handler or an effect has panicked at src/cart.rs:31"), None);
+        let millis = |kind| {
+            let time = of_failure(&[Finding::failure(Subject::Unknown, kind, "")])?;
+            Some((time.as_secs_f64() * 1e3).round() as u64)
+        };
+        let breach = Breach::FalseAt(Duration::from_millis(3_042));
+        let panic = Panic { place: None, message: String::new(), at: Duration::from_micros(1_554_200) };
+        assert_eq!(
+            millis(Kind::Condition { key: String::new(), breach, source: String::new() }),
+            Some(3_050)
+        );
+        assert_eq!(millis(Kind::Panic(panic)), Some(1_555));
+        assert_eq!(millis(Kind::Violation(String::new())), None);
     }
 }

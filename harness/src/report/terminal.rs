@@ -189,10 +189,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
         self.evidence(std::slice::from_ref(report));
         for warning in &report.warnings {
-            self.remark(WARNING, warning);
+            self.remark(WARNING, &warning.text);
         }
         for note in &report.notes {
-            self.remark(NOTE, note);
+            self.remark(NOTE, &note.text);
         }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
@@ -391,9 +391,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         // Runs that pass have no lines of their own.
         let passed = runs.iter().filter(|run| run.outcome == Outcome::Pass);
         self.evidence(runs);
-        let warnings = passed.clone().flat_map(|run| run.warnings.iter().map(|it| (run.seed, it.as_str())));
+        let warnings =
+            passed.clone().flat_map(|run| run.warnings.iter().map(|it| (run.seed, it.text.as_str())));
         notes::summarise(warnings, WARNING).iter().for_each(|warning| self.remark(WARNING, warning));
-        let notes = passed.flat_map(|run| run.notes.iter().map(|note| (run.seed, note.as_str())));
+        let notes = passed.flat_map(|run| run.notes.iter().map(|note| (run.seed, note.text.as_str())));
         notes::summarise(notes, NOTE).iter().for_each(|note| self.remark(NOTE, note));
 
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();

@@ -18,13 +18,16 @@ pub(super) fn explain(report: &mut RunReport) {
     }
 
     if in_namespaces && let Some(line) = refused_write(report) {
-        report.notes.push(read_only::explanation(line));
+        report.notes.push(read_only::explanation(line).into());
     }
     if let Some(path) = unseen_path(&report.scenario) {
-        report.notes.push(format!(
-            "the nodes do not see the machine's `{}`; if they need it, list it in `shared_paths`",
-            name_text(path)
-        ));
+        report.notes.push(
+            format!(
+                "the nodes do not see the machine's `{}`; if they need it, list it in `shared_paths`",
+                name_text(path)
+            )
+            .into(),
+        );
     }
 }
 

@@ -6,6 +6,7 @@ use regatta_node::world::RunContext;
 use regatta_os::threads::STATIC_REMEDY;
 use regatta_scenario::World;
 use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Subject;
 use regatta_text::name_text;
 
 use super::verdict::RunReport;
@@ -20,21 +21,23 @@ pub(super) fn judge(context: &RunContext, report: &mut RunReport) {
             let remedy = "join those threads; if the real `main` goes on, end the function with `loop { thread::park() }`";
             report.add(
                 Outcome::Invalid,
-                OUTLIVED,
+                Subject::always_on(OUTLIVED),
                 format!("{returned}, but its threads went on serving\n{remedy}"),
             );
         } else {
-            report.notes.push(format!("{returned}; here, any threads and tasks that it has left go on"));
+            report
+                .notes
+                .push(format!("{returned}; here, any threads and tasks that it has left go on").into());
         }
     }
 
     if hosting.has_lost_hook {
-        report.notes.push(LOST_HOOK.to_owned());
+        report.notes.push(LOST_HOOK.into());
     }
 
     if matches!(report.world, World::Sim | World::Inproc) && report.failure().is_some() {
         let failures = context.shared.recorder.select(&|event| failed_after_reuse(event, &hosting).is_some());
-        report.notes.extend(failures.first().and_then(|event| failed_after_reuse(event, &hosting)).map(|node| {
+        report.add_notes(failures.first().and_then(|event| failed_after_reuse(event, &hosting)).map(|node| {
             format!(
                 "`{node}` has failed soon after starting a service that had run in this program before. If the failure says that \
                  something is already set, open or running, the likely cause is a `static` or the process id, which \
@@ -77,7 +80,7 @@ const DAMAGE: [&str; 12] = [
     "truncated",
     "unexpectedeof",
 ];
-const OUTLIVED: &str = "always on: `main` outlives its server";
+const OUTLIVED: &str = "`main` outlives its server";
 const LOST_HOOK: &str = "a service has called `panic::take_hook`: unless its own hook always calls the hook that it has taken, \
                          the harness may have missed a panic of a task or a thread";
 /// A service sets its `static`s up within this time, even if it first recovers its files.

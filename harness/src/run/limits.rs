@@ -5,17 +5,14 @@ use std::io::{self, Write};
 use regatta_node::world::Sim;
 use regatta_os::system::blocking_call;
 use regatta_os::threads::{Limit, Threads};
+use regatta_scenario::document::finding::{self, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::{Scenario, World};
 use regatta_text::printable;
 
-use super::play::{STANDSTILL, ScenarioRunner};
+use super::play::ScenarioRunner;
 use super::programs;
-use super::session::finding;
 use super::verdict::RunReport;
-
-/// The finding of a run in which a thread has made such a call.
-pub(crate) const LIMIT: &str = "a limit of the harness";
 
 /// Names what keeps a simulation from going on, long before it is given up.
 pub(super) fn warn(sim: &Sim, runner: &ScenarioRunner) {
@@ -32,7 +29,7 @@ pub(super) fn warn(sim: &Sim, runner: &ScenarioRunner) {
         return runner.warn_of_standstill();
     };
     let message = format!(
-        "virtual time stands still in {}, which is given up after {} s of that; {} on `{}` has met {LIMIT}: {}",
+        "virtual time stands still in {}, which is given up after {} s of that; {} on `{}` has met a limit of the harness: {}",
         runner.session.scenario.title(),
         runner.patience().as_secs(),
         limit.caller.name,
@@ -63,23 +60,29 @@ pub(super) fn replace_findings(report: &mut RunReport, limit: Finding, cause: &s
 
 /// The other findings are older than the standstill, so they stay.
 fn judge_standstill(threads: &Threads, report: &mut RunReport) {
-    let Some(found) = report.findings.iter_mut().find(|found| found.what == STANDSTILL) else { return };
+    let Some(found) = report.findings.iter_mut().find(|found| found.subject == Subject::Standstill) else {
+        return;
+    };
     if let Some(limit) = blocking_call(threads, true) {
         *found = Finding { line: found.line, ..unsupported(&limit, &report.scenario) };
     } else if let Some((node, thread)) = threads.running() {
         report.notes.push(format!(
-            "{thread} on `{node}` has kept its turn. If it spins until another thread acts, that is {LIMIT}, which runs one \
-             thread at a time: add the crate with the loop to `preempt` in `[package.metadata.regatta]` and use \
+            "{thread} on `{node}` has kept its turn. If it spins until another thread acts, that is a limit of the harness, which \
+             runs one thread at a time: add the crate with the loop to `preempt` in `[package.metadata.regatta]` and use \
              `regatta --profile explore run`, or call `thread::yield_now` in the loop"
-        ));
+        ).into());
     }
 }
 
 fn unsupported(limit: &Limit, scenario: &Scenario) -> Finding {
-    Finding { values: Some(limit.stack()), ..finding(Outcome::Unsupported, LIMIT, explain(limit, scenario)) }
+    let found = of_limit(finding::Limit::Call(limit.call.to_string()), explain(limit, scenario));
+    Finding { values: Some(limit.stack()), ..found }
 }
 
-/// The first line is the same for each seed.
+pub(super) fn of_limit(limit: finding::Limit, message: String) -> Finding {
+    Finding { kind: Kind::Limit(limit), ..Finding::new(Outcome::Unsupported, Subject::Limit, message) }
+}
+
 fn explain(Limit { call, remedy, .. }: &Limit, scenario: &Scenario) -> String {
     let world = if scenario.has_commands() { World::Namespace } else { World::Process };
     format!("the simulator does not model {call}\n{remedy}, or use `--world {world}`")

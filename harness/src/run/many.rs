@@ -14,6 +14,7 @@ use regatta_node::behaviour::Behaviours;
 use regatta_os::allocation::uncounted;
 use regatta_os::files::without_temporary_names;
 use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
@@ -22,8 +23,6 @@ use super::single::{run, run_with_secrets};
 use super::verdict::RunReport;
 use super::{apart, programs};
 
-/// The finding of a simulation that does not repeat.
-pub(crate) const DIGEST: &str = "digest";
 /// From this many nodes on, a run in real time takes two places. Five nodes, which mostly wait, keep half a
 /// core busy.
 const HEAVY_NODES: usize = 8;
@@ -75,9 +74,9 @@ impl Job {
                 } else if !programs::report_divergence(&mut first, &second) {
                     let message = difference(&first, &second);
                     if self.scenario.has_only_commands() {
-                        programs::overrule(&mut first, format!("{}\n{message}", programs::DIVERGES));
+                        programs::overrule_as_divergent(&mut first, &message);
                     } else {
-                        first.add(Outcome::Invalid, DIGEST, message);
+                        first.add(Outcome::Invalid, Subject::Digest, message);
                     }
                 }
             }
@@ -101,10 +100,7 @@ impl Job {
         {
             let again = self.run(options);
             if again.outcome != Outcome::Interrupted && again.digest != report.digest {
-                programs::overrule(
-                    &mut report,
-                    format!("{}\n{}", programs::DIVERGES, programs::WHY_IT_DIVERGES),
-                );
+                programs::overrule_as_divergent(&mut report, programs::WHY_IT_DIVERGES);
             }
         }
         report
@@ -113,7 +109,7 @@ impl Job {
     /// The report of a run that the harness could not make.
     fn failed(&self, message: String) -> RunReport {
         let mut report = RunReport::new(self.scenario.clone(), self.world, self.seed);
-        report.add(Outcome::Internal, "harness", message);
+        report.add(Outcome::Internal, Subject::Harness, message);
         report
     }
 
@@ -221,7 +217,7 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
         let Job { scenario, world, seed, .. } = &jobs[index];
         let mut result = RunReport::new(scenario.clone(), *world, *seed);
         let message = format!("it still ran {} s after the interruption", late_after.as_secs());
-        result.add(Outcome::Interrupted, "interrupted", message);
+        result.add(Outcome::Interrupted, Subject::Interrupted, message);
         report(Progress::Ended(index, Box::new(result)));
     }
 }

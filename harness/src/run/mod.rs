@@ -24,21 +24,15 @@ mod verdict;
 mod watchdog;
 
 pub(crate) use bugs::{Signature, line_to_set_aside};
-pub(crate) use inject::FAULT_FAILED;
-pub(crate) use limits::LIMIT;
-pub(crate) use many::{DIGEST, panic_text, simulate_if_asked};
 pub use many::{Job, Progress, run_all};
+pub(crate) use many::{panic_text, simulate_if_asked};
 pub(crate) use observe::live;
 pub use play::{END, find_step};
-pub(crate) use play::{STANDSTILL, STANDSTILL_MIN, break_at};
+pub(crate) use play::{STANDSTILL_MIN, break_at};
 pub use session::{Breakpoint, Moment, RunOptions};
-pub(crate) use session::{FaultOrigin, FaultRecord, StepOutcome};
+pub(crate) use session::{FaultOrigin, FaultRecord, Remark, RemarkKind, StepOutcome};
 pub use single::run;
-pub(crate) use verdict::EXITED;
 pub use verdict::RunReport;
-pub(crate) use verdict::{
-    Artifacts, COMMAND, HALF_RECOVERED, MAY_LOOP, RESTARTED, Skip, USUAL_UNDER_FAULTS, Undone, body_checks,
-    finding_about,
-};
+pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, body_checks, finding_about};
 
 pub use regatta_node::instrument::{Situation, declared_situations};

@@ -9,12 +9,11 @@ use std::sync::Arc;
 
 use regatta_node::world::{Pulse, SetUps, Sim};
 use regatta_scenario::Scenario;
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::{Limit, Subject};
 use regatta_scenario::model::Load;
 
-use super::limits::{self, LIMIT};
-use super::play::{STANDSTILL, STANDSTILL_MIN};
-use super::session::finding;
+use super::limits;
+use super::play::STANDSTILL_MIN;
 use super::verdict::{Artifacts, RunReport};
 use super::watchdog::watch;
 
@@ -22,8 +21,7 @@ use super::watchdog::watch;
 pub(crate) const CALLS: &str = "system-calls.txt";
 /// The same for a second run that has differed.
 pub(crate) const OTHER_CALLS: &str = "second-system-calls.txt";
-/// The first line of that limit, which is the same for each seed.
-pub(crate) const DIVERGES: &str = "the programs do not repeat with the same seed";
+/// What to do about programs that do not repeat.
 pub(crate) const WHY_IT_DIVERGES: &str = "look for a file or a variable that has changed, a write to `shared_paths`, a condition on \
                                           `memory_kib`, or the instruction `rdrand`; or use `--world namespace`";
 
@@ -49,19 +47,22 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
     if let Some(refusal) = programs.refusal() {
         overrule(
             report,
+            Limit::Refusal(refusal.to_owned()),
             format!("{refusal}\nfree some memory and disk space, or make fewer runs at once with `--jobs`"),
         );
     }
     if let Some(miss) = programs.missed_fault() {
-        overrule(report, miss);
+        // The remedy follows the reason.
+        let reason = miss.lines().next().unwrap_or_default().to_owned();
+        overrule(report, Limit::MissedFault(reason), miss);
     }
 
-    report.notes.extend(programs.notes());
+    report.add_notes(programs.notes());
     if report.scenario.simulates_programs(report.world) && !report.figures.is_empty() {
-        report.notes.push(NO_SPEED.to_owned());
+        report.notes.push(NO_SPEED.into());
     }
     // A limit can come after the verdict, or without any other finding.
-    if !report.findings.is_empty() && report.findings.iter().all(|found| found.what == LIMIT) {
+    if !report.findings.is_empty() && report.findings.iter().all(|found| found.subject == Subject::Limit) {
         report.artifacts.get_or_insert_default();
     }
     if let Some(artifacts) = &mut report.artifacts {
@@ -85,9 +86,10 @@ pub(super) fn running(sim: &Sim, scenario: &Scenario) -> Option<String> {
 
 /// Makes a limit of a standstill in which a program has kept the turn. It may only have had much to compute.
 pub(super) fn excuse_standstill(running: &str, report: &mut RunReport) {
-    report.findings.retain(|found| found.what != STANDSTILL);
+    report.findings.retain(|found| found.subject != Subject::Standstill);
     overrule(
         report,
+        Limit::KeptTurn,
         format!(
             "a program has kept virtual time from passing\n\
              that was {running}; a longer `timeout` allows more real time, or use `--world namespace`"
@@ -96,9 +98,14 @@ pub(super) fn excuse_standstill(running: &str, report: &mut RunReport) {
 }
 
 /// Puts a limit in the place of the run's verdict.
-pub(crate) fn overrule(report: &mut RunReport, message: String) {
-    limits::replace_findings(report, finding(Outcome::Unsupported, LIMIT, message), "that");
+pub(super) fn overrule(report: &mut RunReport, limit: Limit, message: String) {
+    limits::replace_findings(report, limits::of_limit(limit, message), "that");
     report.judge();
+}
+
+/// Overrules a run whose programs do not repeat. The `details` say where the runs differ, or what to do.
+pub(crate) fn overrule_as_divergent(report: &mut RunReport, details: &str) {
+    overrule(report, Limit::Divergence, format!("the programs do not repeat with the same seed\n{details}"));
 }
 
 /// Reports two runs of one seed whose system calls differ, and keeps the calls of both. Returns whether they do.
@@ -113,7 +120,7 @@ pub(super) fn report_divergence(first: &mut RunReport, second: &RunReport) -> bo
     } else {
         format!("\na linked service can be the cause too: {}", first.why_it_differs())
     };
-    overrule(first, format!("{DIVERGES}\n{place}\n{WHY_IT_DIVERGES}{of_linked_code}"));
+    overrule_as_divergent(first, &format!("{place}\n{WHY_IT_DIVERGES}{of_linked_code}"));
     first.artifacts.get_or_insert_default().files.insert(OTHER_CALLS.to_owned(), other);
     true
 }

@@ -1,7 +1,7 @@
 //! Removes the values of a file's `{{env.NAME}}` from the result of a run.
 //!
 //! Every report and stored file is made from that result, so no writer has to know about secrets. This comes after the verdict,
-//! and a finding keeps its real texts in memory, for comparisons with other runs.
+//! and the kind of a finding keeps its real data in memory, for comparisons with other runs.
 //!
 //! Only the fields that can hold text from outside are searched, and in a file only the places that can. Raw bytes may hold a value
 //! in any form, so they are left out.
@@ -16,12 +16,11 @@ use regatta_scenario::secrets::Secrets;
 use serde_json::Value;
 
 use super::programs::CALLS;
+use super::session::{Remark, RemarkKind};
 use super::verdict::{Artifacts, RunReport};
 
 const LEFT_OUT: &str = "the file reads the environment, so the run's folder has no bytes of packets or system calls, \
                         no disks, and no values of entities";
-/// What ends the harness's part of the first line of a finding's values.
-const AFTER_TIME: &str = " s into the run";
 const LOG_LEVELS: [&str; 5] = ["TRACE ", "DEBUG ", "INFO ", "WARN ", "ERROR "];
 
 /// Does nothing for a file that reads no variable.
@@ -31,7 +30,13 @@ pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
     }
 
     report.findings.iter_mut().for_each(|finding| hide_in_finding(secrets, finding));
-    for sentence in report.warnings.iter_mut().chain(&mut report.notes).chain(&mut report.escapes) {
+    for Remark { kind, text } in report.warnings.iter_mut().chain(&mut report.notes) {
+        *text = secrets.hidden_in_sentence(text);
+        if let RemarkKind::FailedFault { why, .. } = kind {
+            *why = secrets.hidden(why);
+        }
+    }
+    for sentence in &mut report.escapes {
         *sentence = secrets.hidden_in_sentence(sentence);
     }
     for exit in &mut report.exits {
@@ -51,17 +56,18 @@ pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
     if let Some(artifacts) = &mut report.artifacts {
         hide_in_artifacts(secrets, artifacts);
         leave_out_bytes(artifacts);
-        report.notes.push(LEFT_OUT.to_owned());
+        report.notes.push(LEFT_OUT.into());
     }
 }
 
 fn hide_in_finding(secrets: &Secrets, finding: &mut Finding) {
-    let values = finding.values.as_deref().map(|values| {
-        let own_end = values.lines().next().and_then(|line| line.find(AFTER_TIME));
-        let (own, rest) = values.split_at(own_end.map_or(0, |at| at + AFTER_TIME.len()));
-        secrets.hidden_in_sentence(own) + &secrets.hidden(rest)
-    });
-    finding.show_as(secrets.hidden_in_sentence(&finding.message), values);
+    finding.message = secrets.hidden_in_sentence(&finding.message);
+    if let Some(values) = &mut finding.values {
+        let (lead, rest) = values.split_at_checked(finding.lead_bytes).unwrap_or(("", values));
+        let lead = secrets.hidden_in_sentence(lead);
+        finding.lead_bytes = lead.len();
+        *values = lead + &secrets.hidden(rest);
+    }
 }
 
 fn hide_in_evidence(secrets: &Secrets, evidence: &mut Evidence) {
@@ -87,7 +93,7 @@ fn hide_in_artifacts(secrets: &Secrets, artifacts: &mut Artifacts) {
         *text = hidden_in_file(secrets, file, text);
     }
     for loss in &mut disks.losses {
-        *loss = secrets.hidden_in_sentence(loss);
+        loss.line = secrets.hidden_in_sentence(&loss.line);
     }
     for (global, _) in registries.iter_mut().flat_map(|(_, names)| names) {
         *global = secrets.hidden(global);

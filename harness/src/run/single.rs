@@ -14,6 +14,7 @@ use regatta_node::world::{
 };
 use regatta_os::files::Files;
 use regatta_os::{platform, system};
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
 use regatta_scenario::secrets::Secrets;
@@ -21,7 +22,7 @@ use regatta_scenario::{Scenario, World};
 
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
-use super::session::{RunOptions, Session, command};
+use super::session::{Remark, RemarkKind, RunOptions, Session, command};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
@@ -94,17 +95,17 @@ pub(super) fn run_with_secrets(scenario: Arc<Scenario>, world: World, options: &
             World::Namespace => in_namespaces(options, programs, &mut report),
             World::Docker => in_containers(options, programs, &mut report),
         };
-        report.warnings.extend(reach.warnings());
+        report.warnings.extend(reach.warnings().into_iter().map(Remark::from));
         if let Err(error) = played {
             report.add(
                 Outcome::Internal,
-                "harness",
+                Subject::Harness,
                 format!("its thread, process or tokio runtime has failed: {error}"),
             );
         }
     }
     for message in missing {
-        report.add(Outcome::Unsupported, "world", message);
+        report.add(Outcome::Unsupported, Subject::World, message);
     }
     super::bugs::sort_out(&mut report, &options.behaviours);
     report.judge();
@@ -122,11 +123,11 @@ fn in_namespaces(options: &RunOptions, programs: Programs, report: &mut RunRepor
             Arc::new(ProcessBackend::new(context, launcher.clone(), programs))
         }),
         Err(why) => {
-            report.add(Outcome::Unsupported, "world", why);
+            report.add(Outcome::Unsupported, Subject::World, why);
             Ok(())
         }
     };
-    report.notes.extend(launcher.close());
+    report.add_notes(launcher.close());
     played
 }
 
@@ -141,7 +142,7 @@ fn in_containers(options: &RunOptions, programs: Programs, report: &mut RunRepor
     let docker = match DockerRun::open(&options.docker, report.scenario.clone(), &programs.all()) {
         Ok(docker) => docker,
         Err(error) => {
-            report.add(error.outcome(), "world", error.to_string());
+            report.add(error.outcome(), Subject::World, error.to_string());
             return Ok(());
         }
     };
@@ -152,7 +153,7 @@ fn in_containers(options: &RunOptions, programs: Programs, report: &mut RunRepor
             Arc::new(ProcessBackend::new(context, launcher, programs))
         }),
         Err(error) => {
-            report.add(error.outcome(), "world", error.to_string());
+            report.add(error.outcome(), Subject::World, error.to_string());
             Ok(())
         }
     };
@@ -163,12 +164,12 @@ fn in_containers(options: &RunOptions, programs: Programs, report: &mut RunRepor
         Ok(commands) => report.kept_commands = commands,
         Err(error) => report.add(
             Outcome::Internal,
-            "keep",
+            Subject::Keep,
             format!("the nodes run on, and cannot be attached to: {error}"),
         ),
     }
     for problem in docker.close() {
-        report.add(Outcome::Internal, "world", problem.to_string());
+        report.add(Outcome::Internal, Subject::World, problem.to_string());
     }
     played
 }
@@ -288,21 +289,21 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             recorder.mix(&[sim.digest()]);
             mix_results(&context, report);
             report.digest = Some(recorder.digest());
-            report.notes.extend(sim.notes());
+            report.add_notes(sim.notes());
             explain_files(report, &context);
             if let Some(files) = context.shared.folders.files().filter(|_| !report.findings.is_empty()) {
-                report.notes.extend(files.likely_causes());
+                report.add_notes(files.likely_causes());
             }
             limits::judge(&sim, report);
             if !system::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
                 report.findings.clear();
-                report.add(Outcome::Unsupported, "world", world::NO_SOCKETS.to_owned());
+                report.add(Outcome::Unsupported, Subject::World, world::NO_SOCKETS.to_owned());
             }
         }
         Watched::Stuck(thread) => {
             // How far it came depends on the machine, so it has no digest.
             let explained = runner.give_up(report);
-            report.notes = [sim.escapes(), sim.notes_of_threads()].concat();
+            report.add_notes([sim.escapes(), sim.notes_of_threads()].concat());
             explain_unfinished(report, &context);
             match programs::running(&sim, &context.scenario) {
                 Some(running) => programs::excuse_standstill(&running, report),
@@ -316,7 +317,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     }
     report.virtual_time = Some(recorder.now());
     report.escapes = sim.escapes();
-    report.warn_of_real_threads();
+    report.warn_of_real_threads(sim.real_threads());
     programs::explain(&sim, report);
     finish(report, &context, &*backend);
     sim.programs().inspect(|programs| programs.clean_up());
@@ -336,7 +337,7 @@ fn rescue(mut report: RunReport, session: &Session, sim: &Sim, backend: &dyn Bac
     report.artifacts = tokio.ok().map(|tokio| Box::new(tokio.block_on(Artifacts::recorded(session))));
     (report.exits, report.exits_left_out) = session.exits();
     report.virtual_time = Some(context.shared.recorder.now());
-    report.notes = sim.escapes();
+    report.add_notes(sim.escapes());
     explain_unfinished(&mut report, context);
     finish(&mut report, context, backend);
     report
@@ -347,14 +348,16 @@ fn explain_unfinished(report: &mut RunReport, context: &RunContext) {
     report.timeline = timeline(&context.scenario, &context.shared.recorder.select(&timeline::is_shown));
     if let Some(files) = context.shared.folders.files() {
         files.keep_present_disks();
-        report.notes.extend(files.likely_causes());
+        report.add_notes(files.likely_causes());
     }
     explain_files(report, context);
 }
 
 /// Adds the notes on files, and the disks that the run's folder gets.
 fn explain_files(report: &mut RunReport, context: &RunContext) {
-    report.notes.extend(context.shared.folders.notes());
+    report.add_notes(context.shared.folders.notes());
+    let not_cut = context.shared.folders.files().map(Files::why_not_cut).unwrap_or_default();
+    report.notes.extend(not_cut.into_iter().map(|note| RemarkKind::NotCut.saying(note)));
     if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
         artifacts.disks = files.crashed_disks(apart::folder_for_disks());
     }
@@ -377,7 +380,8 @@ fn has_missed_sockets(event: &Event) -> bool {
 /// temporary names of data folders.
 fn mix_results(context: &RunContext, report: &RunReport) {
     let recorder = &context.shared.recorder;
-    recorder.mix_text(&format!("{:?} {:?}", report.exits, report.notes));
+    let notes = Vec::from_iter(report.notes.iter().map(|note| &note.text));
+    recorder.mix_text(&format!("{:?} {notes:?}", report.exits));
 
     // A replay may reach the file by another path.
     let snapshots = snapshot::folder(&report.scenario).display().to_string();
@@ -436,7 +440,7 @@ fn finish(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
     let of_files = context.shared.folders.files().and_then(Files::situation);
     context.shared.folders.remove();
     // This comes after the digest, which covers the other notes.
-    report.notes.extend(Logs::note(!report.scenario.loads.is_empty()));
+    report.add_notes(Logs::note(!report.scenario.loads.is_empty()));
     report.situations.clone_from(&context.shared.instruments.observed.lock().situations);
     report.fault_points = context.shared.instruments.fired();
     report.situations.extend(of_files);

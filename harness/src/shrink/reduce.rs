@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::{Chosen, Draft, Part};
 use regatta_scenario::{Scenario, World};
@@ -11,7 +12,7 @@ use thiserror::Error;
 
 use super::same::{Same, is_despite_faults, is_universal, recovery_steps};
 use super::search::{Ended, Progress, Search, Size};
-use crate::run::{FaultOrigin, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
+use crate::run::{FaultOrigin, Job, RunOptions, RunReport, STANDSTILL_MIN};
 
 /// The most runs of a search by default.
 pub const RUNS_DEFAULT: usize = 1000;
@@ -102,7 +103,7 @@ pub fn shrink(
         return Err(ShrinkError::Interrupted);
     }
     let finding = first.failure().ok_or(ShrinkError::DoesNotFail(first.outcome.name()))?.clone();
-    if finding.what.starts_with("snapshot ") {
+    if matches!(finding.subject, Subject::Snapshot { .. }) {
         return Err(ShrinkError::Snapshot(finding.what));
     }
     let plain = Draft::of(scenario, options.seed);
@@ -113,7 +114,8 @@ pub fn shrink(
         .map(|finding| Same::of(finding, scenario, None))
         .collect();
     // Most candidates stand still as well, and each would take the whole timeout.
-    let standstill_max = options.standstill_max.or((finding.what == STANDSTILL).then_some(STANDSTILL_MIN));
+    let standstill_max =
+        options.standstill_max.or((finding.subject == Subject::Standstill).then_some(STANDSTILL_MIN));
     let mut search = Search {
         file: &scenario.file,
         options: &RunOptions { standstill_max, ..options.clone() },
@@ -144,7 +146,7 @@ pub fn shrink(
         search.parts(Part::Strike);
     }
     let universal = is_universal(&finding, scenario);
-    let expectation = finding.what.strip_prefix("expectation `").and_then(|rest| rest.strip_suffix('`'));
+    let expectation = finding.subject.expectation();
     let needs_control = is_despite_faults(&finding, scenario);
     let passes_without_faults = search.all(universal && !needs_control, expectation.filter(|_| universal));
     let after = Size::of(&search.best);

@@ -2,6 +2,7 @@
 
 use regatta_node::history::ANSWERS_AGAIN;
 use regatta_scenario::Scenario;
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::{Action, Rule, Tolerance};
@@ -33,16 +34,15 @@ impl Same {
 /// Whether a failure can only come from the cluster, and not from a missing part of the scenario: checks that are always
 /// on, checkers of the history, and conditions that hold from the first step on.
 pub(super) fn is_universal(finding: &Finding, scenario: &Scenario) -> bool {
-    let expectation =
-        scenario.expectations.iter().find(|it| finding.what == format!("expectation `{}`", it.id));
-    match expectation {
+    let id = finding.subject.expectation();
+    match scenario.expectations.iter().find(|it| id == Some(&it.id)) {
         Some(expectation) => match &expectation.rule {
             // Clients also get no answer if their server is missing.
             Rule::History(checker) => checker != ANSWERS_AGAIN,
             Rule::Always(_) | Rule::Never(_) => expectation.since.is_none(),
             _ => false,
         },
-        None => finding.what.starts_with("always on") || finding.outcome == Outcome::Internal,
+        None => finding.subject.is_always_on() || finding.outcome == Outcome::Internal,
     }
 }
 
@@ -59,13 +59,13 @@ pub(super) fn recovery_steps(finding: &Finding, scenario: &Scenario) -> Vec<usiz
         Some(Rule::Always(_) | Rule::Never(_)) => true,
         // A checker of rules knows the faults.
         Some(Rule::History(checker)) => {
-            !finding.real().message.starts_with(VIOLATES)
+            !matches!(finding.kind, Kind::Violation(_))
                 || ["order", "delivery", "linearizable"].contains(&&**checker)
         }
         Some(_) => false,
-        None => finding.what.starts_with("always on"),
+        None => finding.subject.is_always_on(),
     };
-    let is_step = finding.what.starts_with("step ");
+    let is_step = matches!(finding.subject, Subject::Step { .. });
     if is_of_any_moment || scenario.calm.is_some() && !is_step {
         return Vec::new();
     }
@@ -82,8 +82,5 @@ pub(super) fn recovery_steps(finding: &Finding, scenario: &Scenario) -> Vec<usiz
 /// The rule of the expectation that a finding is about.
 fn expectation_of<'a>(finding: &Finding, scenario: &'a Scenario) -> Option<&'a Rule> {
     let mut all = scenario.expectations.iter();
-    all.find(|it| finding.what == format!("expectation `{}`", it.id)).map(|it| &it.rule)
+    all.find(|it| finding.subject.expectation() == Some(&it.id)).map(|it| &it.rule)
 }
-
-/// How the finding of a checker begins, unless the checker names a rule.
-const VIOLATES: &str = "the history violates";

@@ -182,13 +182,13 @@ fn a_run_is_played_again_from_its_folder_to_the_same_digest() {
     holds(&regatta(path, &["replay"], ""), 1, &["note: it ran at revision x"]);
     fs::write(&manifest, kept.replace("\"sim\"", "\"moon\"")).expect("written");
     holds(&regatta(path, &["replay"], ""), 64, &["a world `moon`, which there is not"]);
-    fs::write(&manifest, kept.replace("regatta.failure/5", "regatta.failure/9")).expect("written");
+    fs::write(&manifest, kept.replace("regatta.failure/6", "regatta.failure/9")).expect("written");
     holds(&regatta(path, &["replay"], ""), 65, &["is a `regatta.failure/9`"]);
     fs::write(&manifest, "{}").expect("written");
     holds(
         &regatta(path, &["replay"], ""),
         65,
-        &["run.json: it is not a valid `regatta.failure/5`", "missing field"],
+        &["run.json: it is not a valid `regatta.failure/6`", "missing field"],
     );
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub const STATE_ENTERED: &str = "state entered";
 /// The kind of the event with which a node leaves a state.
 pub const STATE_LEFT: &str = "state left";
-/// The kind of the recorded event whose value is the error with which a service has ended.
+/// The kind of the recorded event whose value says how a service or a program has failed.
 pub const SERVICE_FAILED: &str = "error of a service";
 
 /// Something that happened.

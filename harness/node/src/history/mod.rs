@@ -10,6 +10,7 @@ mod delivery;
 mod downs;
 mod entities;
 mod event;
+mod failure;
 mod finished;
 mod frames;
 mod jepsen;
@@ -37,6 +38,7 @@ pub use entities::{Cause, EntityEvent, EntityHistory, EventOutcome};
 pub use event::{
     Event, EventKind, MessageEvent, RegisterOperation, SERVICE_FAILED, STATE_ENTERED, STATE_LEFT,
 };
+pub use failure::ServiceFailure;
 pub use finished::{BEGUN, DONE, FINISHED, check as check_finished};
 pub(crate) use jepsen::PrintedOperations;
 pub(crate) use linearizable::ClientEvent;

@@ -1,5 +1,9 @@
 //! No process panics, and no task, except with a message that the expectation lists.
 
+use std::time::Duration;
+
+use regatta_scenario::document::finding::Panic;
+
 use super::checker::seconds;
 use super::event::{Event, EventKind};
 use super::masked;
@@ -17,20 +21,20 @@ pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
 pub fn violation(event: &Event, place: Option<&str>) -> Option<Violation> {
     let what = if matches!(event.kind, EventKind::Exited { .. }) { "process" } else { "task" };
     let rule = format!("no {what} panics with \"{}\"", message(event)?.lines().next().unwrap_or_default());
-    Some(Violation::new(rule, describe_at(event, place)?))
+    Some(Violation { panic: data(event, place), ..Violation::new(rule, describe_at(event, place)?) })
 }
 
-/// The place and the first line of the message, if these texts are those of a [`violation`].
-pub fn parse<'a>(rule: &str, details: &'a str) -> Option<(Option<&'a str>, &'a str)> {
-    parse_description(details).filter(|_| rule.contains(" panics with \""))
-}
-
-/// The same for a text of [`describe`].
-pub fn parse_description(text: &str) -> Option<(Option<&str>, &str)> {
-    let line = text.lines().next()?;
-    let (who, rest) = line.split_once(" panicked at ")?;
-    let place = who.strip_suffix(',').and_then(|who| who.rsplit_once(", in ")).map(|(_, place)| place);
-    Some((place.filter(|place| !place.is_empty()), rest.split_once(": ")?.1))
+/// The data of the event, if it is a panic. The event of a process lacks its `place`.
+pub fn data(event: &Event, place: Option<&str>) -> Option<Panic> {
+    let place = match &event.kind {
+        EventKind::TaskPanicked { place, .. } => Some(place.as_str()),
+        _ => place,
+    };
+    Some(Panic {
+        place: place.filter(|place| !place.is_empty()).map(str::to_owned),
+        message: message(event)?.to_owned(),
+        at: Duration::from_nanos(event.at_ns),
+    })
 }
 
 /// The message, if the event is a panic.

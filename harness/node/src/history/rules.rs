@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_scenario::Scenario;
+use regatta_scenario::document::finding::Panic;
 use regatta_scenario::model::Fault;
 
 use super::checker::History;
@@ -82,12 +83,15 @@ pub struct Violation {
     /// Whether the run says nothing about the rule.
     #[doc(hidden)]
     pub is_unjudged: bool,
+    /// The panic, if the rule is that of `no-panic`.
+    #[doc(hidden)]
+    pub panic: Option<Panic>,
 }
 
 impl Violation {
     /// A violation of `rule`.
     pub fn new(rule: impl Into<String>, details: impl Into<String>) -> Self {
-        Self { rule: rule.into(), details: details.into(), is_unjudged: false }
+        Self { rule: rule.into(), details: details.into(), is_unjudged: false, panic: None }
     }
 
     /// Something that the file asks for, and that the checker cannot judge. The run is invalid, unless it fails.

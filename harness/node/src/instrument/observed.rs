@@ -1,8 +1,10 @@
 //! What the macros have reported, as data. It has at most one entry for each place in the code.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use regatta_scenario::document::{Finding, Outcome, Unhidden};
+use regatta_scenario::document::Finding;
+use regatta_scenario::document::finding::{Kind, Panic, Subject};
 use serde::{Deserialize, Serialize};
 
 use super::arguments::ArgumentReads;
@@ -75,21 +77,16 @@ impl Violation {
     /// Node, time and details are the finding's values: they differ between runs with the same failure.
     fn finding(&self, place: &str) -> Finding {
         let on = self.node.as_ref().map(|node| format!(" on `{node}`,")).unwrap_or_default();
-        let colon = if self.details.is_empty() { "" } else { ": " };
-        let seconds = self.at_ns as f64 / 1e9;
-        let what = if self.name == ENTITY_PANICS {
-            "a handler or an effect has panicked"
+        let at = Duration::from_nanos(self.at_ns);
+        let (kind, what) = if self.name == ENTITY_PANICS {
+            let panic = Panic { place: Some(place.to_owned()), message: self.details.clone(), at };
+            (Kind::Panic(panic), "a handler or an effect has panicked")
         } else {
-            "`always!` is violated"
+            (Kind::Assertion(place.to_owned()), "`always!` is violated")
         };
 
-        Finding {
-            outcome: Outcome::Fail,
-            line: None,
-            what: format!("always on: {}", self.name),
-            message: format!("{what} at {place}"),
-            values: Some(format!("first{on} {seconds:.3} s into the run{colon}{}", self.details)),
-            unhidden: Unhidden::default(),
-        }
+        let subject = Subject::Assertion { name: self.name.clone() };
+        let lead = format!("first{on} {:.3} s into the run", at.as_secs_f64());
+        Finding::failure(subject, kind, format!("{what} at {place}")).occurred(at, &lead, &self.details)
     }
 }

@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{try_join, try_join_all};
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
+use regatta_scenario::document::finding::Ending;
 use regatta_scenario::model::{Program, StopSignal};
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -24,7 +25,7 @@ use super::probe::{Miss, NoAnswer, ask, ask_until, attempt};
 use super::restart::{self, Restarting};
 use crate::behaviour::machine::{Group, Stdout};
 use crate::behaviour::{Inbox, Setup};
-use crate::history::SERVICE_FAILED;
+use crate::history::{SERVICE_FAILED, ServiceFailure};
 
 /// The kind of the event that says how a program has ended its shutdown, if that looks like an error.
 pub const UNCLEAN_STOP: &str = "unclean stop of a program";
@@ -89,6 +90,19 @@ enum Exit {
         status: ExitStatus,
         after: Duration,
     },
+}
+
+/// How a child has failed.
+enum Failure {
+    Ended(Ending),
+    /// It could not be started, probed or waited for.
+    Error(String),
+}
+
+impl From<String> for Failure {
+    fn from(error: String) -> Self {
+        Self::Error(error)
+    }
 }
 
 /// Belongs to the process that stands for a program, and kills the program if that process ends first.
@@ -194,10 +208,13 @@ impl Started {
                 self.setup.record(UNCLEAN_STOP, &self.last_lines.below(format!("{unclean}; {remedy}")));
                 End::Orderly
             }
-            Err(why) => {
-                let failure = self.last_lines.below(why);
+            Err(failure) => {
+                let failure = match failure {
+                    Failure::Ended(ending) => self.last_lines.exit(ending),
+                    Failure::Error(error) => ServiceFailure::Error(self.last_lines.below(error)),
+                };
                 self.setup.record(SERVICE_FAILED, &failure);
-                End::Failed(failure)
+                End::Failed(failure.to_string())
             }
         };
         self.end.send_replace(Some(end));
@@ -211,7 +228,7 @@ impl Started {
         &self,
         child: &mut Child,
         stopping: impl Future<Output = ()>,
-    ) -> Result<Option<ExitStatus>, String> {
+    ) -> Result<Option<ExitStatus>, Failure> {
         let mut stopping = pin!(stopping);
         loop {
             let started = self.setup.shared.recorder.now();
@@ -221,7 +238,9 @@ impl Started {
                 Exit::Restart { status, after } => (status, after),
             };
 
-            let end = self.last_lines.below(format!("`{}` has ended with {status}", child.name));
+            let end = self
+                .last_lines
+                .exit(Ending::Command { name: child.name.clone(), status: status.to_string() });
             self.setup.record(Restarting::KIND, &Restarting { started, end });
             tokio::select! {
                 biased;
@@ -259,19 +278,23 @@ impl Started {
     }
 
     /// Reads the output of one start and probes it, until it has ended.
-    async fn follow(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<Exit, String> {
+    async fn follow(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<Exit, Failure> {
         let mut output = pin!(child.output().then(|()| pending::<()>()));
         let exit = tokio::select! {
             biased;
             exit = self.until_end(child, stopping) => exit,
-            why = self.observe() => Err(why),
+            why = self.observe() => Err(Failure::Error(why)),
             () = &mut output => unreachable!("it is pending"),
         };
         let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
         exit
     }
 
-    async fn until_end(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<Exit, String> {
+    async fn until_end(
+        &self,
+        child: &mut Child,
+        stopping: impl Future<Output = ()>,
+    ) -> Result<Exit, Failure> {
         tokio::select! {
             biased;
             end = self.end_by_itself(child) => end,
@@ -280,28 +303,28 @@ impl Started {
         }
     }
 
-    async fn end_by_itself(&self, child: &mut Child) -> Result<Exit, String> {
+    async fn end_by_itself(&self, child: &mut Child) -> Result<Exit, Failure> {
         let status = child.exit().await?;
         if let Some(restart) = restart::after(status, &self.program) {
             return Ok(Exit::Restart { status, after: restart.after });
         }
 
-        let name = &child.name;
+        let name = child.name.clone();
         match &self.history {
-            _ if !status.success() => Err(format!("`{name}` has ended with {status}")),
+            _ if !status.success() => {
+                Err(Failure::Ended(Ending::Command { name, status: status.to_string() }))
+            }
             Some(history) => {
                 group_has_ended(&*child.group).await;
                 child.group.drain();
                 history.finish();
                 Ok(Exit::Clean)
             }
-            None => Err(format!(
-                "`{name}` has ended by itself; if it goes into the background, keep it from doing so"
-            )),
+            None => Err(Failure::Ended(Ending::Early(name))),
         }
     }
 
-    async fn stop(&self, child: &mut Child) -> Result<Exit, String> {
+    async fn stop(&self, child: &mut Child) -> Result<Exit, Failure> {
         let signal = match self.program.stop_signal {
             StopSignal::Terminate => Signal::TERM,
             StopSignal::Interrupt => Signal::INT,
@@ -311,17 +334,15 @@ impl Started {
         self.pause(false);
 
         let status = child.exit().await?;
-        let name = &child.name;
+        let name = child.name.clone();
         if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
-            return Err(format!("`{name}` has crashed in its shutdown, with {status}"));
+            return Err(Failure::Ended(Ending::CrashInShutdown { name, status: status.to_string() }));
         }
         let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or_default());
         let listed = &self.program.stop_status;
         let is_listed = listed.iter().any(|listed| i32::from(*listed) == code);
         if !listed.is_empty() && !is_listed {
-            return Err(format!(
-                "`{name}` has ended its shutdown with {status}, and `stop_status` lacks {code}"
-            ));
+            return Err(Failure::Ended(Ending::UnlistedStatus { name, status: status.to_string(), code }));
         }
 
         group_has_ended(&*child.group).await;

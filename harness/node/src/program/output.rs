@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_scenario::document::finding::Ending;
 
 use crate::behaviour::{Lines, Setup};
-use crate::history::Tail;
+use crate::history::{ServiceFailure, Tail};
 
 /// The end of a command's output. Clones share their lines.
 #[derive(Clone, Default)]
@@ -35,6 +36,11 @@ impl LastLines {
 
     pub(super) fn clear(&self) {
         *self.0.lock() = Tail::default();
+    }
+
+    /// The failure of a program that has printed these lines.
+    pub(super) fn exit(&self, ending: Ending) -> ServiceFailure {
+        ServiceFailure::Exit { ending, output: self.0.lock().excerpt().join("\n") }
     }
 
     /// A message, and below it the lines.

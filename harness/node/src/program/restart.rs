@@ -8,13 +8,15 @@ use std::time::Duration;
 use regatta_scenario::model::{Program, Restart, RestartPolicy};
 use serde::{Deserialize, Serialize};
 
+use crate::history::ServiceFailure;
+
 /// A program has ended by itself, and will be started again.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Restarting {
     /// When it was last started, since the run's start.
     pub started: Duration,
-    /// Its name and its status, and below them the last lines of its output.
-    pub end: String,
+    /// How it has ended.
+    pub end: ServiceFailure,
 }
 
 impl Restarting {

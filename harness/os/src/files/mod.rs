@@ -65,7 +65,7 @@ pub(crate) use life::Life;
 pub use life::has_failed_call;
 pub(crate) use lookup::{are_followed, cannot_see, have_folders, unfollowed};
 pub(crate) use mappings::Mapping;
-pub use nodes::{Crash, CrashedDisks, Files, NOT_CUT};
+pub use nodes::{Crash, CrashedDisks, Files, Loss};
 pub(crate) use reach::Storing;
 pub(crate) use record_locks::{Access, RecordLock};
 pub use remover::Remover;

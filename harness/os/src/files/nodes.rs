@@ -29,7 +29,7 @@ use super::tree::Tree;
 use super::writes::Writes;
 
 /// How the notes begin that say why power cuts have tested less than they seem to.
-pub const NOT_CUT: &str = "power cuts lose nothing in real files";
+const NOT_CUT: &str = "power cuts lose nothing in real files";
 
 /// What the files of one node may hold while they are followed. The model has them in memory.
 const FOLDER_BYTES_MAX: u64 = 512 << 20;
@@ -70,11 +70,13 @@ pub(super) struct State {
     /// What may make files durable unseen.
     pub(super) hidden: Option<&'static str>,
     notes: BTreeSet<String>,
+    /// The notes on nodes whose files power cuts have left alone.
+    not_cut: BTreeSet<String>,
     has_cut_power: bool,
     /// The nodes that had files at a crash.
     with_files: BTreeSet<String>,
     kept: KeptDisks,
-    losses: VecDeque<String>,
+    losses: VecDeque<Loss>,
     following: Vec<Following>,
     pub(super) dates: Dates,
     pub(super) programs: OfPrograms,
@@ -112,12 +114,21 @@ struct Crashed {
 pub struct CrashedDisks {
     /// The nodes that have had a real file.
     pub nodes_with_files: BTreeSet<String>,
-    /// What power cuts have lost, as lines of the report.
-    pub losses: Vec<String>,
+    /// What power cuts have lost, in order.
+    pub losses: Vec<Loss>,
     /// The disks that are kept.
     folder: Option<KeptFolder>,
     #[serde(skip)]
     remover: Option<Arc<Remover>>,
+}
+
+/// Something that a power cut has lost.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Loss {
+    /// When the power was cut, since the run's start. `None` if the harness itself has lost the files of the crashes.
+    pub at: Option<Duration>,
+    /// Its line in the report.
+    pub line: String,
 }
 
 /// A temporary folder that is removed with the last of these values. A process hands it on by writing one and forgetting it.
@@ -286,7 +297,19 @@ impl Files {
                 let folder = if has_programs { "its data folder" } else { "`Setup::data_path`" };
                 let note = format!("no node had a file in {folder}, so a power cut was only a crash");
                 notes.extend(state.has_cut_power.then_some(note));
-            } else if let Some(hidden) = state.hidden {
+            }
+            notes
+        })
+    }
+
+    /// Why power cuts have tested less than they seem to, each reason as a sentence.
+    pub fn why_not_cut(&self) -> Vec<String> {
+        self.with(|state| {
+            let mut notes = Vec::from_iter(state.not_cut.iter().cloned());
+            if state.nodes_with_files().is_empty() {
+                return notes;
+            }
+            if let Some(hidden) = state.hidden {
                 notes.push(format!("{NOT_CUT}, because the harness cannot see {hidden}"));
             } else if state.has_cut_power && !self.are_followed {
                 notes.push(format!("{NOT_CUT}, unless the file has one, or lists them in `disk_faults`"));
@@ -329,7 +352,8 @@ impl Files {
                 Ok(folder)
             };
             let folder = (!state.kept.is_empty()).then(write).transpose().unwrap_or_else(|error| {
-                losses.push(format!("the files that the crashes have left could not be kept: {error}"));
+                let line = format!("the files that the crashes have left could not be kept: {error}");
+                losses.push(Loss { at: None, line });
                 None
             });
             CrashedDisks { nodes_with_files: state.nodes_with_files(), losses, folder, remover: None }
@@ -375,7 +399,7 @@ impl State {
     /// Stops following a node's files.
     pub(super) fn give_up(&mut self, node: &str, why: &dyn std::fmt::Display) {
         self.nodes.entry(node.to_owned()).and_modify(|it| it.disk = None);
-        self.notes.insert(format!("{NOT_CUT} of `{node}` once its folder cannot be followed: {why}"));
+        self.not_cut.insert(format!("{NOT_CUT} of `{node}` once its folder cannot be followed: {why}"));
         self.programs.reach.lose_model(node, why.to_string());
     }
 
@@ -414,7 +438,7 @@ impl State {
     fn note_failed_copy(&mut self, node: &str, error: &io::Error) {
         self.programs.reach.lose_model(node, error.to_string());
         self.programs.reach.need_model(node);
-        self.notes.insert(format!(
+        self.not_cut.insert(format!(
             "{NOT_CUT} of `{node}`, and its destructors may have written, because its folder could not be copied: {error}"
         ));
     }
@@ -423,7 +447,7 @@ impl State {
         let at_s = at.as_secs_f64();
         for loss in left.losses(before) {
             tracing::info!(target: "power_cut", "{loss}");
-            self.losses.push_back(format!("{at_s:.3} s  {node}  {loss}"));
+            self.losses.push_back(Loss { at: Some(at), line: format!("{at_s:.3} s  {node}  {loss}") });
         }
         self.losses.drain(..self.losses.len().saturating_sub(LOSSES_MAX));
 

@@ -89,7 +89,12 @@ impl Escapes {
 
     /// A sentence for each way out.
     pub fn causes(&self) -> Vec<String> {
-        self.0.iter().map(|(escape, nodes)| format!("{} {}", subject(nodes), escape.describe())).collect()
+        self.0.keys().filter_map(|escape| self.cause(escape)).collect()
+    }
+
+    /// The sentence for one way out, if the run has used it.
+    pub fn cause(&self, escape: &Escape) -> Option<String> {
+        self.0.get(escape).map(|nodes| format!("{} {}", subject(nodes), escape.describe()))
     }
 
     /// The same sentences, with what follows from each.

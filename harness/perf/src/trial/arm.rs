@@ -8,6 +8,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::format::FormatError;
 use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
 use regatta_scenario::{World, read_only};
@@ -77,7 +78,7 @@ pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialErro
     if run.outcome != "pass" {
         let messages = run.findings.iter().map(|found| match &found.values {
             // `bench URL` has no file that the user could run to see these values.
-            Some(values) if found.what.starts_with("body of ") => {
+            Some(values) if matches!(found.subject, Subject::Body { .. }) => {
                 format!("{} {}", found.message, values.replacen('\n', " ", 1).replace('\n', ", "))
             }
             _ => found.message.clone(),

@@ -155,7 +155,7 @@ fn a_run_fails_with_a_known_error_and_reports_a_new_error_first() {
 
     let known = run("no header");
     assert!(known.outcome == Outcome::Fail && known.is_known(), "{:?}", known.findings);
-    assert!(known.notes.iter().any(|note| note.ends_with("(upstream)")), "{:?}", known.notes);
+    assert!(known.notes.iter().any(|note| note.text.ends_with("(upstream)")), "{:?}", known.notes);
     let both = run("torn record");
     assert!(format!("{:?}", both.new_findings()).contains("torn record"), "{:?}", both.findings);
     assert!(read(" ", "").is_err_and(|mistake| mistake.contains("needs a reason")));

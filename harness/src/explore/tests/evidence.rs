@@ -1,7 +1,10 @@
 //! A search passes only if its runs with faults have judged its checks.
 
+use regatta_scenario::document::finding::Subject;
+
 use super::super::tally::{Origin, Tally, Trial};
 use super::*;
+use crate::run::RemarkKind::{HalfRecovered, Other, ToleratedStep};
 
 #[test]
 fn a_check_that_no_run_with_faults_has_judged_makes_the_search_invalid() {
@@ -34,7 +37,7 @@ fn runs_at_a_limit_of_the_harness_are_neither_findings_nor_passes() {
     let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
     let passed = run::run(Arc::new(scenario), World::Sim, &options);
     let mut limited = passed.clone();
-    limited.add(Outcome::Unsupported, "a limit of the harness", "it lacks `a_call`\nuse another".to_owned());
+    limited.add(Outcome::Unsupported, Subject::Limit, "it lacks `a_call`\nuse another".to_owned());
 
     let mut tally = Tally::new(0, &sources);
     for (seed, report, code) in
@@ -86,17 +89,17 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
     let mut tally = Tally::new(0, &sources);
     for (seed, origin, warnings) in [
         (0, Origin::AsWritten, &[][..]),
-        (2, Origin::AddedFaults, &["7 missed", usual, run::HALF_RECOVERED]),
-        (1, Origin::AddedFaults, &["4 missed", usual, "by chance"]),
+        (2, Origin::AddedFaults, &[(Other, "7 missed"), (ToleratedStep, usual), (HalfRecovered, "no put")]),
+        (1, Origin::AddedFaults, &[(Other, "4 missed"), (ToleratedStep, usual), (Other, "by chance")]),
     ] {
-        let warnings = warnings.iter().map(ToString::to_string).collect();
+        let warnings = warnings.iter().map(|(kind, text)| kind.clone().saying((*text).to_owned())).collect();
         let result = Ok(RunReport { warnings, ..passed.clone() });
         tally.add(Trial { source: 0, seed, origin, twice: false, result });
     }
     tally.close(&sources);
     assert_prints(
         &tally.document,
-        &["warning  g: in 2 of 3 passing runs, as with seed 1: 4 missed", run::HALF_RECOVERED],
+        &["warning  g: in 2 of 3 passing runs, as with seed 1: 4 missed", "no put"],
     );
     assert!(!printed(&tally.document).contains("by chance"));
     assert!(!printed(&tally.document).contains(usual));

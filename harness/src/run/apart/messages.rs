@@ -11,10 +11,11 @@ use regatta_node::fault::emulator::Counts;
 use regatta_node::fault::network::Key;
 use regatta_scenario::PortableFault;
 use regatta_scenario::document::evidence::Evidence;
+use regatta_scenario::document::finding::Kind;
 use regatta_scenario::document::{Detection, Figures, Finding, ProcessExit, ProcessWait, Timeline};
 use serde::{Deserialize, Serialize};
 
-use crate::run::session::{FaultOrigin, FaultRecord, Moment};
+use crate::run::session::{FaultOrigin, FaultRecord, Moment, Remark};
 use crate::run::verdict::{Artifacts, RunReport};
 
 /// The scenario, and those options that a simulation reads.
@@ -58,7 +59,7 @@ pub(super) enum Reply {
 pub(super) struct Played {
     virtual_time: Option<Duration>,
     digest: Option<u64>,
-    findings: Vec<Finding>,
+    findings: Vec<WrittenFinding>,
     figures: Vec<(String, Figures)>,
     detection: Detection,
     timeline: Timeline,
@@ -71,13 +72,33 @@ pub(super) struct Played {
     is_partly_judged: bool,
     judged_bodies: BTreeSet<String>,
     evidence: Option<Evidence>,
-    warnings: Vec<String>,
-    notes: Vec<String>,
+    warnings: Vec<Remark>,
+    notes: Vec<Remark>,
     escapes: Vec<String>,
     artifacts: Option<Box<Artifacts>>,
     /// These two belong to the artifacts.
     nodes: Vec<(u64, String)>,
     faults: Vec<WrittenFault>,
+}
+
+/// A `Finding` with the fields that no document stores.
+#[derive(Serialize, Deserialize)]
+struct WrittenFinding {
+    stored: Finding,
+    kind: Kind,
+    lead_bytes: usize,
+}
+
+impl From<Finding> for WrittenFinding {
+    fn from(finding: Finding) -> Self {
+        Self { kind: finding.kind.clone(), lead_bytes: finding.lead_bytes, stored: finding }
+    }
+}
+
+impl From<WrittenFinding> for Finding {
+    fn from(WrittenFinding { stored, kind, lead_bytes }: WrittenFinding) -> Self {
+        Self { kind, lead_bytes, ..stored }
+    }
 }
 
 /// A `FaultRecord` with its key and its counts.
@@ -114,7 +135,7 @@ impl Played {
             faults: report.artifacts.iter().flat_map(|artifacts| &artifacts.faults).map(write).collect(),
             virtual_time: report.virtual_time,
             digest: report.digest,
-            findings: report.findings,
+            findings: report.findings.into_iter().map(WrittenFinding::from).collect(),
             figures: report.figures,
             detection: report.detection,
             timeline: report.timeline,
@@ -137,7 +158,7 @@ impl Played {
     pub(super) fn complete(self, report: &mut RunReport) {
         report.virtual_time = self.virtual_time;
         report.digest = self.digest;
-        report.findings = self.findings;
+        report.findings = self.findings.into_iter().map(Finding::from).collect();
         report.figures = self.figures;
         report.detection = self.detection;
         report.timeline = self.timeline;

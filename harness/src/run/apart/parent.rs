@@ -13,14 +13,15 @@ use regatta_node::world::SetUps;
 use regatta_os::files::{Remover, temporary_folder};
 use regatta_os::platform;
 use regatta_scenario::Scenario;
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::{Ending, Kind, Limit, Subject};
+use regatta_scenario::document::{Finding, Outcome};
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::messages::{Order, Reply};
 use super::{ENDED_AFTER_CRASH, SOCKET_VARIABLE};
 use crate::run::programs;
 use crate::run::session::{RunOptions, command};
-use crate::run::verdict::{EXITED, RunReport, SIMULATION_ENDED};
+use crate::run::verdict::RunReport;
 
 /// Keeps the simulations in the process of the command, for a profiler, or a debugger that cannot attach.
 const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
@@ -62,18 +63,18 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
     match answer.as_deref().map(serde_json::from_str).transpose()? {
         Some(Reply::Finished(played)) => played.complete(report),
         None if options.is_stopped() => {
-            report.add(Outcome::Interrupted, "interrupted", "it had no result yet".to_owned());
+            report.add(Outcome::Interrupted, Subject::Interrupted, "it had no result yet".to_owned());
         }
         _ if report.scenario.has_only_commands() => {
             let message = format!(
                 "the process of the simulation has ended with {status}\nsee whether the host has run out of memory"
             );
-            programs::overrule(report, message);
+            programs::overrule(report, Limit::Ended(status.to_string()), message);
         }
         _ if status.code() == Some(ENDED_AFTER_CRASH) => {
             let message = "a crash has interrupted a call on a file, and the service has ended the whole program when that \
                            call failed; let it panic or return the error instead";
-            report.add(Outcome::Unsupported, "world", message.to_owned());
+            report.add(Outcome::Unsupported, Subject::World, message.to_owned());
         }
         Some(Reply::Rescued(played)) => {
             played.complete(report);
@@ -81,7 +82,7 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
         }
         None => {
             report.notes.push(
-                "the program has ended before it could hand over the run's log, disks and faults".to_owned(),
+                "the program has ended before it could hand over the run's log, disks and faults".into(),
             );
             report_end(status, report);
         }
@@ -111,17 +112,28 @@ fn carry_out(order: &Order, options: &RunOptions) -> io::Result<(Option<String>,
 
 /// Fails a run whose process has ended before the verdict.
 fn report_end(status: ExitStatus, report: &mut RunReport) {
-    if let Some(end) = report.findings.iter_mut().find(|found| found.message == SIMULATION_ENDED) {
+    let ending = Ending::Simulation(status.to_string());
+    let is_end = |found: &&mut Finding| {
+        found.subject == Subject::Exit
+            && matches!(found.kind, Kind::Panic(_) | Kind::Exit { ending: Ending::Simulation(_), .. })
+    };
+    if let Some(end) = report.findings.iter_mut().find(is_end) {
         let advice =
             if end.values.is_none() { "; let it print why, so that its bugs can be told apart" } else { "" };
-        end.message = format!("{SIMULATION_ENDED} with {status}{advice}");
+        end.message = format!("{ending}{advice}");
+        if let Kind::Exit { ending: unknown, .. } = &mut end.kind {
+            *unknown = ending;
+        }
     } else {
         let output = if are_panics_quiet() {
             "run it again to see what it has printed"
         } else {
             "if it has printed anything, that is above"
         };
-        report.add(Outcome::Fail, EXITED, format!("{SIMULATION_ENDED} with {status}; {output}"));
+        let message = format!("{ending}; {output}");
+        let kind = Kind::Exit { ending, output: String::new() };
+        report.findings.push(Finding::failure(Subject::Exit, kind, message));
+        report.judge();
     }
     // Only a run with artifacts gets the folder that `replay` needs.
     report.artifacts.get_or_insert_default();
@@ -129,7 +141,7 @@ fn report_end(status: ExitStatus, report: &mut RunReport) {
     if status.signal() == Some(libc::SIGSYS) && report.scenario.tests_disks() {
         let note = "the harness follows calls on files by the signal SIGSYS, which the service has likely blocked or reset; \
                     leave that signal alone, also in the mask of a handler, or test without faults of the disk";
-        report.notes.push(note.to_owned());
+        report.notes.push(note.into());
     }
 }
 

@@ -8,15 +8,17 @@ use std::collections::BTreeSet;
 use regatta_node::behaviour::Behaviours;
 use regatta_node::history::{ANSWERS_AGAIN, FINISHED};
 use regatta_scenario::Scenario;
+use regatta_scenario::document::finding::{Ending, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::known_line;
 use regatta_scenario::model::Rule;
 use regatta_scenario::secrets::Secrets;
 use regatta_text::name_text;
 
-use super::symptom::{Signature, Symptom, seconds_of};
-use super::wording::last_words;
-use crate::run::verdict::{BODY_OF, KnownBugs, RunReport};
+use super::signature::{Signature, is_silent_exit};
+use super::wording::with_causes;
+use crate::run::session::Remark;
+use crate::run::verdict::{KnownBugs, RunReport};
 
 /// How std and tokio say, by `Debug` or `Display`, that the other side of a lock, a join or a channel is gone.
 const ECHOES: [&str; 9] = [
@@ -45,7 +47,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     }
     // Such a run lists all its panics and errors, and one bug can have several.
     let mut seen = BTreeSet::new();
-    report.findings.retain(|it| !Symptom::of(it).ends_code() || seen.insert((it.line, Signature::of(it))));
+    report.findings.retain(|it| !it.kind.ends_code() || seen.insert((it.line, Signature::of(it))));
 
     let bugs: BTreeSet<String> = report.findings.iter().filter_map(|it| key_of(it, scenario)).collect();
     if bugs.is_empty() {
@@ -54,6 +56,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     for bug in &bugs {
         let reason = name_text(&scenario.known[bug]);
         let note = format!("this run has met a known bug, which only `explore` sets aside: {bug} ({reason})");
+        let note = Remark::from(note);
         if !report.notes.contains(&note) {
             report.notes.push(note);
         }
@@ -69,11 +72,11 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
         {
             rest.push(finding.clone());
         } else if finding.outcome == Outcome::Fail && run.is_consequence(finding) {
-            let is_echo = Symptom::of(finding).ends_code();
+            let is_echo = finding.kind.ends_code();
             consequences.insert(if is_echo {
                 Signature::shown(finding, &Secrets::of(scenario)).to_string()
             } else {
-                finding.what.clone()
+                finding.subject.to_string()
             });
             rest.push(finding.clone());
         } else {
@@ -86,12 +89,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
 
 /// All standstills have one signature, and so have all silent exits with one status. One of them would hide the others.
 fn can_be_known(finding: &Finding) -> bool {
-    finding.outcome == Outcome::Fail
-        && match Symptom::of(finding) {
-            Symptom::Standstill => false,
-            Symptom::Exit { status, output } => !last_words(&status, &output).is_empty(),
-            _ => true,
-        }
+    finding.outcome == Outcome::Fail && finding.kind != Kind::Standstill && !is_silent_exit(&finding.kind)
 }
 
 /// The key of `known` that lists a failure: in its real words, whatever the variables are, or with a placeholder for a value.
@@ -110,17 +108,19 @@ struct Run<'a> {
 impl Run<'_> {
     fn is_consequence(&self, finding: &Finding) -> bool {
         let may_be_cause = |cause: &Finding| {
-            let is_later = seconds_of(cause).zip(seconds_of(finding)).is_some_and(|(cause, own)| cause > own);
-            Symptom::of(cause).ends_code() && !is_later && key_of(cause, self.scenario).is_some()
+            let is_later = millis_of(cause).zip(millis_of(finding)).is_some_and(|(cause, own)| cause > own);
+            cause.kind.ends_code() && !is_later && key_of(cause, self.scenario).is_some()
         };
         let is_echo = |text: &str| ECHOES.iter().any(|echo| text.contains(echo));
 
         self.findings.iter().any(may_be_cause)
-            && match Symptom::of(finding) {
-                Symptom::Panic { message, .. } => is_echo(&message),
-                Symptom::Error(lines) => lines.into_iter().any(is_echo),
-                Symptom::Violation(_) | Symptom::Other => self.needs_running_service(finding),
-                Symptom::Exit { .. } | Symptom::Assertion { .. } | Symptom::Standstill => false,
+            && match &finding.kind {
+                Kind::Panic(panic) => is_echo(&with_causes(&panic.message)),
+                Kind::Error(text) | Kind::Exit { ending: Ending::CrashInShutdown { .. }, output: text } => {
+                    is_echo(text)
+                }
+                Kind::Exit { .. } | Kind::Assertion(_) | Kind::Standstill => false,
+                _ => self.needs_running_service(finding),
             }
     }
 
@@ -135,7 +135,7 @@ impl Run<'_> {
             // An audit asks the service. While clients get answers, what it finds is a bug of its own.
             Some(_) => self.findings.iter().any(|other| self.shows_outage(other)),
             // Steps, loads and time limits.
-            None => !finding.what.starts_with("always on") && !finding.what.starts_with(BODY_OF),
+            None => !finding.subject.is_always_on() && !matches!(finding.subject, Subject::Body { .. }),
         }
     }
 
@@ -146,10 +146,15 @@ impl Run<'_> {
 
     fn rule_of(&self, finding: &Finding) -> Option<&Rule> {
         let mut all = self.scenario.expectations.iter();
-        all.find(|it| finding.what == format!("expectation `{}`", it.id)).map(|it| &it.rule)
+        all.find(|it| finding.subject.expectation() == Some(&it.id)).map(|it| &it.rule)
     }
 }
 
-fn is_about_answered(finding: &Finding) -> bool {
-    finding.message.contains("and `answered` is")
+const fn is_about_answered(finding: &Finding) -> bool {
+    matches!(finding.kind, Kind::TooFewAnswers(_))
+}
+
+/// The time of a failure. Within a millisecond, an effect may be recorded before its cause.
+fn millis_of(finding: &Finding) -> Option<f64> {
+    finding.at_s.map(|seconds| (seconds * 1e3).round())
 }

@@ -4,16 +4,18 @@
 //!
 //! | File | Job |
 //! |---|---|
-//! | `symptom` | reads the kind of a failure from its finding, and makes its signature |
+//! | `signature` | makes the signature of a failure from its subject and its kind |
+//! | `frozen` | has the words of signatures, which never change |
 //! | `place` | names a line of code so that the name survives edits elsewhere |
 //! | `wording` | removes the data from a message |
 //! | `known` | sorts the failures of a run into known bugs, their consequences, and new bugs |
 
+mod frozen;
 mod known;
 mod place;
-mod symptom;
+mod signature;
 mod wording;
 
 pub(crate) use known::line_to_set_aside;
 pub(super) use known::sort_out;
-pub(crate) use symptom::Signature;
+pub(crate) use signature::Signature;

@@ -47,15 +47,15 @@ pub(super) fn without_data(message: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(CHARS_MAX).collect()
 }
 
-/// The first line of a panic, with the causes that anyhow and eyre list further down in `text`.
-pub(super) fn with_causes(first_line: &str, text: &str) -> String {
-    let below = text.lines().skip_while(|line| line.trim() != "Caused by:").skip(1);
+/// The first line of a panic, with the causes that anyhow and eyre list further down.
+pub(super) fn with_causes(message: &str) -> String {
+    let below = message.lines().skip_while(|line| line.trim() != "Caused by:").skip(1);
     let causes =
         below.take_while(|line| line.starts_with(' ')).map(|line| match line.trim().split_once(": ") {
             Some((number, cause)) if number.parse::<usize>().is_ok() => cause,
             _ => line.trim(),
         });
-    [first_line].into_iter().chain(causes).collect::<Vec<_>>().join(": ")
+    message.lines().take(1).chain(causes).collect::<Vec<_>>().join(": ")
 }
 
 /// Whether a text ends with a word such as `key` or `user_id`.

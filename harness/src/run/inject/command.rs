@@ -13,7 +13,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta_node::fault::network::Key;
 use regatta_node::world::{FaultAttempt, NoAnswer, NodeCommand};
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::{Kind, Subject};
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{CommandFault, Fault, FaultKind, NodeFault, PROGRAM_SEEDS};
 use regatta_scenario::random::Random;
 use regatta_text::name_text;
@@ -21,10 +22,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::injector::FaultInjector;
-use crate::run::session::{FaultOrigin, StepError, finding};
+use crate::run::session::{FaultOrigin, RemarkKind, StepError};
 
-/// What follows the name of a fault in the warning that its command has failed.
-pub(crate) const FAULT_FAILED: &str = "has failed, and may have had an effect";
 /// The pause before `undo` is tried again. An attempt on a node that is down starts a machine.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
 
@@ -227,10 +226,11 @@ impl Strike {
         match failure {
             Failure::NotRun(why) => session.faults.miss(fault, why),
             Failure::Command(NoAnswer::Broken(why)) => {
-                session.find(finding(Outcome::Invalid, self.what(), why));
+                session.find(Finding::new(Outcome::Invalid, self.subject(), why));
             }
             Failure::Command(NoAnswer::Failed(why)) => {
-                session.warn(format!("the {} {FAULT_FAILED}: {why}", self.what()));
+                let text = format!("the {} has failed, and may have had an effect: {why}", self.subject());
+                session.warn(RemarkKind::FailedFault { name: self.fault.name.clone(), why }.saying(text));
             }
         }
     }
@@ -265,7 +265,7 @@ impl Strike {
             if afterwards == Afterwards::Starts
                 && let Err(error) = self.injector.start_after_fault(&[&node]).await
             {
-                session.find(finding(Outcome::Invalid, self.what(), error.message));
+                session.find(Finding::new(Outcome::Invalid, self.subject(), error.message));
             }
         }
     }
@@ -294,7 +294,7 @@ impl Strike {
         let why = failure.of_step().message;
         if self.in_doubt.as_deref() == Some(node) {
             return session
-                .warn(format!("the `undo` of the {} has failed, as its command had: {why}", self.what()));
+                .warn(format!("the `undo` of the {} has failed, as its command had: {why}", self.subject()));
         }
 
         let mut others =
@@ -302,9 +302,8 @@ impl Strike {
         let is_calm =
             !self.meets_other_faults() && others.all(|it| session.cluster.unpaused(&it.name).is_ok());
         let outcome = if is_refused && is_calm { Outcome::Fail } else { Outcome::Invalid };
-        let mut found = finding(outcome, self.what(), "its `undo` has not succeeded");
-        found.values = Some(why);
-        session.find(found);
+        let found = Finding::new(outcome, self.subject(), "its `undo` has not succeeded");
+        session.find(Finding { values: Some(why), kind: Kind::FailedUndo, ..found });
     }
 
     async fn attempt_on(&self, node: &str, attempt: FaultAttempt) -> Result<(), Failure> {
@@ -338,8 +337,8 @@ impl Strike {
         advance(&self.phase, Phase::Over);
     }
 
-    fn what(&self) -> String {
-        format!("fault `{}`", name_text(&self.fault.name))
+    fn subject(&self) -> Subject {
+        Subject::Fault { name: Some(self.fault.name.clone()) }
     }
 }
 

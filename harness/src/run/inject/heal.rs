@@ -3,11 +3,12 @@
 use futures_util::future::join_all;
 use regatta_node::fault::network::Key;
 use regatta_node::world::{ContainerChange, NodeCommand, NodeError};
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Subject;
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
 
 use super::injector::{FaultInjector, rule_of};
-use crate::run::session::{FaultRecord, Session, StepError, finding};
+use crate::run::session::{FaultRecord, Session, StepError};
 use crate::world::{Condition, runs_programs};
 
 /// Whether the end of a fault starts nodes. Such faults end last: their nodes would dial into the others, and delay their end.
@@ -191,9 +192,9 @@ impl FaultInjector {
     }
 
     /// Ends a fault beside the steps, where an error has no step to fail.
-    pub(crate) async fn end_or_report(&self, key: Key, what: &str) {
+    pub(crate) async fn end_or_report(&self, key: Key, subject: Subject) {
         if let Err(error) = self.end(key).await {
-            self.session.find(finding(Outcome::Internal, what, error.message));
+            self.session.find(Finding::new(Outcome::Internal, subject, error.message));
         }
     }
 

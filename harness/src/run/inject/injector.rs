@@ -10,6 +10,7 @@ use regatta_node::history::EventKind;
 use regatta_node::world::{ContainerChange, NodeError, Task};
 use regatta_os::files::Crash;
 use regatta_scenario::Scenario;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -110,7 +111,7 @@ impl FaultInjector {
         let injector = self.clone();
         self.session.cluster.spawn(async move {
             sleep(hold).await;
-            injector.end_or_report(key, "fault").await;
+            injector.end_or_report(key, Subject::Fault { name: None }).await;
         });
     }
 

@@ -11,5 +11,4 @@ mod overlap;
 mod unnoticed;
 
 pub(crate) use aim::WRITE_WITHIN;
-pub(crate) use command::FAULT_FAILED;
 pub(crate) use injector::{FaultInjector, rule_of};

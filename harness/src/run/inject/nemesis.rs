@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_node::fault::network::Key;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::model::{Distribution, Fault, Nemesis, Strikes};
 use regatta_scenario::random::Random;
 use tokio::time::{Instant, sleep_until};
@@ -39,7 +40,7 @@ impl FaultInjector {
         };
         self.strike(index, nemesis, ends).await;
         for key in self.in_order_of_ending(|record| record.origin == FaultOrigin::Nemesis(index)) {
-            self.end_or_report(key, "nemesis").await;
+            self.end_or_report(key, Subject::Nemesis).await;
         }
     }
 
@@ -60,7 +61,7 @@ impl FaultInjector {
                 // Ending the last strike takes time, which must not come between the write and this strike.
                 if let Some(before) = plan.active[chosen].take() {
                     let _one = self.striking.lock().await;
-                    self.end_or_report(before, "nemesis").await;
+                    self.end_or_report(before, Subject::Nemesis).await;
                 }
                 let aimed = tokio::select! {
                     biased;
@@ -90,7 +91,7 @@ impl FaultInjector {
                 return;
             }
             if let Some(before) = plan.active[chosen].take() {
-                self.end_or_report(before, "nemesis").await;
+                self.end_or_report(before, Subject::Nemesis).await;
             }
             match self.start(&fault, origin).await {
                 Ok(key) => plan.active[chosen] = Some(key),

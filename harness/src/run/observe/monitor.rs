@@ -388,7 +388,7 @@ impl Monitor {
                 self.session.results.lock().accepted.extend(accepted);
                 None
             }
-            Err(found) => Some(found),
+            Err(found) => Some(*found),
         }
     }
 

@@ -5,11 +5,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::{Scenario, files, name_text, read_text};
 use serde_json::Value;
-
-use crate::run::session::finding;
 
 /// Compares a text with the accepted one, and replaces that if `accept` is set. Returns the file if it has.
 ///
@@ -20,14 +19,14 @@ pub(super) fn compare(
     id: &str,
     text: &str,
     accept: bool,
-) -> Result<Option<PathBuf>, Finding> {
+) -> Result<Option<PathBuf>, Box<Finding>> {
     let source = &scenario.file;
     let path = folder(scenario).join(scenario.snapshot_file(id));
     let waiting = path.with_extension("snap.new");
-    let what = format!("snapshot `{id}`");
+    let subject = Subject::Snapshot { id: id.to_owned() };
     let failed = |error: io::Error| {
         let message = format!("`{}` could not be read or written: {error}", path.display());
-        finding(Outcome::Internal, &what, message)
+        Box::new(Finding::new(Outcome::Internal, subject.clone(), message))
     };
     let accepted = match read_text(&path) {
         Ok(file) => Some(content(&file).to_owned()),
@@ -48,14 +47,21 @@ pub(super) fn compare(
         settle();
         return Ok(Some(path));
     }
-    let state = if accepted.is_some() { "is not what was accepted (-)" } else { "has no accepted text yet" };
-    let review = match files::write(&waiting, file) {
-        Ok(()) => format!(", or review {}", waiting.display()),
-        Err(error) => format!("; `{}` cannot be written for a review: {error}", waiting.display()),
+    let is_new = accepted.is_none();
+    let state = if is_new { "has no accepted text yet" } else { "is not what was accepted (-)" };
+    let advice = format!("{state}; accept it with --accept");
+    let review = waiting.display().to_string();
+    let found = match files::write(&waiting, file) {
+        Ok(()) => {
+            let message = format!("{advice}, or review {review}");
+            Finding::failure(subject, Kind::ChangedSnapshot { is_new, review }, message)
+        }
+        Err(error) => {
+            let message = format!("{advice}; `{review}` cannot be written for a review: {error}");
+            Finding::new(Outcome::Fail, subject, message)
+        }
     };
-    let values = Some(difference(&accepted.unwrap_or_default(), text));
-    let message = format!("{state}; accept it with --accept{review}");
-    Err(Finding { values, ..finding(Outcome::Fail, what, message) })
+    Err(Box::new(Finding { values: Some(difference(&accepted.unwrap_or_default(), text)), ..found }))
 }
 
 /// Where the snapshots of a scenario are.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use regatta_node::history::{ANSWERS_AGAIN, is_about_answers, outcomes, unanswered};
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Subject;
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::run::session::finding;
 use crate::run::verdict::{failed_service, is_judged, time_to_recover};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
@@ -27,7 +27,7 @@ impl ScenarioRunner {
     pub(super) async fn calm(&self, within: Duration) {
         let session = &self.session;
         if let Err(error) = self.injector.heal_all().await {
-            return session.find(finding(Outcome::Internal, "calm", error.message));
+            return session.find(Finding::new(Outcome::Internal, Subject::Calm, error.message));
         }
         // Without the `undo` of a fault, the service need not recover.
         if session.has_findings() {
@@ -37,7 +37,7 @@ impl ScenarioRunner {
         if let Err(error) = session.cluster.await_restarted().await
             && failed_service(session).is_none()
         {
-            return session.find(finding(Outcome::Fail, "calm", error.message));
+            return session.find(Finding::new(Outcome::Fail, Subject::Calm, error.message));
         }
 
         let begun_ns = session.shared.recorder.now_ns();

@@ -11,6 +11,7 @@ use regatta_node::history::EventKind;
 use regatta_node::load::{LoadReply, merge_nodes};
 use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, conditions};
 use regatta_scenario::condition::Condition;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Figures, Finding, Outcome};
 use regatta_scenario::model::{Load, LoadModel, Point, Tolerance};
 use regatta_scenario::{Scenario, World};
@@ -22,7 +23,7 @@ use super::runner::{ScenarioRunner, Stage};
 use super::totals;
 use super::turns::take_turn;
 use super::usage::Meter;
-use crate::run::session::{StepError, finding};
+use crate::run::session::StepError;
 
 impl ScenarioRunner {
     /// Runs loads at the same time, and waits for all.
@@ -83,7 +84,11 @@ impl ScenarioRunner {
                 session.note(format!("load `{}` has no figures: {}", name_text(&load.id), error.message));
             }
             Err(error) => {
-                let found = finding(Outcome::Invalid, format!("load `{}`", load.id), error.message);
+                let found = Finding::new(
+                    Outcome::Invalid,
+                    Subject::Load { id: Some(load.id.clone()) },
+                    error.message,
+                );
                 session.find(Finding { line: Some(load.line), ..found });
             }
         }

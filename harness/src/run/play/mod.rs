@@ -21,4 +21,4 @@ mod usage;
 pub(crate) use prompt::break_at;
 pub use prompt::{END, find_step};
 pub(crate) use runner::ScenarioRunner;
-pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};
+pub(crate) use standstill::STANDSTILL_MIN;

@@ -16,6 +16,7 @@ use regatta::attach::Listing;
 use regatta_console::{Command, Console, LineReader};
 use regatta_scenario::condition::Condition;
 use regatta_scenario::diagnostic::suggestion;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::secrets::Secrets;
@@ -27,7 +28,7 @@ use super::attach;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
 use crate::run::session::{
-    Breakpoint, FaultOrigin, Moment, RunOptions, Session, StepOutcome, condition_ids, explained, finding,
+    Breakpoint, FaultOrigin, Moment, RunOptions, Session, StepOutcome, condition_ids, explained,
 };
 use crate::world::runs_programs;
 
@@ -208,7 +209,7 @@ impl Prompt {
     async fn converse(&mut self, place: &str, line: Option<usize>) -> bool {
         let session = self.session.clone();
         let give_up = || {
-            let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
+            let found = Finding::new(Outcome::Interrupted, Subject::Prompt, format!("given up {place}"));
             session.find(Finding { line, ..found });
             false
         };

@@ -11,6 +11,7 @@ use regatta_node::history::EventKind;
 use regatta_node::world::{Cause, NodeCommand, NodeHandle, Task};
 use regatta_os::system;
 use regatta_scenario::World;
+use regatta_scenario::document::finding::{Kind, Position, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Point, StartMode, Step, Tolerance};
 use tokio::sync::watch;
@@ -20,7 +21,7 @@ use super::stops::Stops;
 use super::upgrade::judge_builds;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
-use crate::run::session::{Session, StepOutcome, finding};
+use crate::run::session::{Session, StepOutcome};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
@@ -32,8 +33,8 @@ use crate::world::{KeptNode, runs_programs};
 pub(super) const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
 /// How long the nodes may take to stop after a run.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
-/// The finding about what is left after that.
-const NOTHING_LEFT: &str = "always on: nothing is left";
+/// The check of what is left after that.
+const NOTHING_LEFT: &str = "nothing is left";
 
 /// Plays one run.
 pub(crate) struct ScenarioRunner {
@@ -93,7 +94,8 @@ impl ScenarioRunner {
             biased;
             () = stopped(options.stop.clone()) => {
                 observing.abort();
-                self.session.find(finding(Outcome::Interrupted, "interrupted", self.position().1));
+                let (_, position) = self.position();
+                self.session.find(Finding::new(Outcome::Interrupted, Subject::Interrupted, position.to_string()));
                 report.findings = std::mem::take(&mut results.lock().findings);
                 (report.exits, report.exits_left_out) = self.session.exits();
                 report.waits = self.monitor.waits();
@@ -111,7 +113,7 @@ impl ScenarioRunner {
         });
         if lifted.await.is_err() {
             let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
-            self.session.find(finding(Outcome::Fail, "nemesis", message));
+            self.session.find(Finding::failure(Subject::Nemesis, Kind::LastingFaults, message));
         }
         if played.is_err() {
             let (line, position) = self.position();
@@ -122,7 +124,8 @@ impl ScenarioRunner {
                 let message = format!(
                     "the run was given up after {within} s, {position}; `timeout` sets how long it may take"
                 );
-                self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
+                let found = Finding::failure(Subject::Timeout, Kind::Timeout(position), message);
+                self.session.find(Finding { line, ..found });
             }
         }
         self.recover().await;
@@ -211,19 +214,20 @@ impl ScenarioRunner {
     /// Stops all nodes. What they leave is a finding if the run has `passed` so far.
     async fn shut_down(&self, passed: bool) {
         let cluster = &self.session.cluster;
+        let subject = Subject::always_on(NOTHING_LEFT);
         match timeout(STOP_WITHIN, self.stop_nodes()).await {
             Ok(left) if passed => {
                 left.into_iter()
-                    .for_each(|left| self.session.find(finding(Outcome::Fail, NOTHING_LEFT, left)));
+                    .for_each(|left| self.session.find(Finding::new(Outcome::Fail, subject.clone(), left)));
             }
             Ok(_) => {}
             Err(_) => {
                 let message = format!("the nodes had not ended after {} s", STOP_WITHIN.as_secs());
                 // A simulation runs on this thread, so none of its processes is running now.
                 let found = if self.session.world == World::Sim {
-                    finding(Outcome::Fail, NOTHING_LEFT, message)
+                    Finding::failure(subject, Kind::LastingNodes, message)
                 } else {
-                    blame(NOTHING_LEFT, &message, cluster.busy(&cluster.with_threads()).await.as_deref())
+                    blame(subject, &message, cluster.busy(&cluster.with_threads()).await.as_deref())
                 };
                 self.session.find(found);
             }
@@ -238,9 +242,9 @@ impl ScenarioRunner {
             match cluster.keep(&name).await {
                 Ok(node) => kept.push(node),
                 Err(error) => {
-                    self.session.find(finding(
+                    self.session.find(Finding::new(
                         Outcome::Internal,
-                        "keep",
+                        Subject::Keep,
                         format!("`{name}` is not kept: {error}"),
                     ));
                 }
@@ -257,9 +261,10 @@ impl ScenarioRunner {
             (node.name, problems.ok().and_then(Result::ok).unwrap_or_default())
         });
         for (node, problems) in join_all(replies).await {
-            for (check, message) in problems {
-                let message = format!("on `{node}`, {message}");
-                self.session.find(finding(Outcome::Fail, format!("always on: {check}"), message));
+            for (check, problem) in problems {
+                let message = format!("on `{node}`, {problem}");
+                let kind = Kind::NodeProblem(problem);
+                self.session.find(Finding::failure(Subject::always_on(check), kind, message));
             }
         }
     }
@@ -278,13 +283,16 @@ impl ScenarioRunner {
         self.session.cluster.stop_all().await.iter().map(ToString::to_string).collect()
     }
 
-    /// What the run is doing: the line of the file, and a text.
-    pub(super) fn position(&self) -> (Option<usize>, String) {
+    /// What the run is doing, with the line of the file.
+    pub(super) fn position(&self) -> (Option<usize>, Position) {
         let Session { scenario, points, results, .. } = &*self.session;
         let results = results.lock();
         if let Some(index) = results.steps.iter().position(|step| step.outcome == StepOutcome::Running) {
             let (step, count) = (&scenario.steps[index], scenario.steps.len());
-            return (Some(step.line), format!("in step {} of {count}, `{}`", index + 1, step.verb));
+            return (
+                Some(step.line),
+                Position::Step { number: index + 1, count, verb: step.verb.to_owned() },
+            );
         }
         let reached = |id: &str| points.when(id).is_some();
         let open = || {
@@ -293,12 +301,11 @@ impl ScenarioRunner {
         let waiting =
             open().find_map(|load| Some((load, load.after.as_ref().filter(|after| !reached(after))?)));
         if let Some((load, after)) = waiting {
-            let text = format!("while load `{}` waited for `{after}`, which was not reached", load.id);
-            return (Some(load.line), text);
+            return (Some(load.line), Position::BeforeLoad { load: load.id.clone(), after: after.clone() });
         }
         match open().next() {
-            Some(load) => (Some(load.line), format!("while load `{}` ran", load.id)),
-            None => (None, "while the nodes started".to_owned()),
+            Some(load) => (Some(load.line), Position::Load(load.id.clone())),
+            None => (None, Position::Start),
         }
     }
 
@@ -315,7 +322,7 @@ impl ScenarioRunner {
                 _ => Some(Outcome::Internal),
             };
             if let Some(outcome) = outcome {
-                self.session.find(finding(outcome, "start", error.to_string()));
+                self.session.find(Finding::new(outcome, Subject::Start, error.to_string()));
             }
             return;
         }
@@ -345,7 +352,11 @@ impl ScenarioRunner {
         }
         for load in loads {
             if load.join().await.is_none() {
-                self.session.find(finding(Outcome::Internal, "load", "it ended early"));
+                self.session.find(Finding::new(
+                    Outcome::Internal,
+                    Subject::Load { id: None },
+                    "it ended early",
+                ));
             }
         }
         self.monitor.observe();
@@ -374,10 +385,10 @@ impl ScenarioRunner {
         if let Err(error) = done
             && !self.session.scenario.tolerates(Tolerance::FailedSteps)
         {
-            let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{id}`)"));
-            let what = format!("step `{}`{id}", step.verb);
-            let found = finding(error.outcome, what, error.message);
-            self.session.find(Finding { line: Some(step.line), values: error.values, ..found });
+            let subject = Subject::Step { verb: step.verb.to_owned(), id: step.id.clone() };
+            let found = Finding::new(error.outcome, subject, error.message);
+            let kind = error.kind.map_or(found.kind, |kind| *kind);
+            self.session.find(Finding { line: Some(step.line), values: error.values, kind, ..found });
             return false;
         }
         self.session.points.reach(Some(Point::Step(index)));

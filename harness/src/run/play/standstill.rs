@@ -13,18 +13,17 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta_node::world::{NodeCommand, NodeHandle};
 use regatta_scenario::World;
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
 use regatta_text::printable;
 use tokio::time::{sleep, timeout};
 
 use super::runner::{ScenarioRunner, Stage};
-use crate::run::session::{Session, finding};
+use crate::run::session::Session;
 use crate::run::verdict::{Artifacts, RunReport, blame, judge_violations, registries};
 use crate::world::unless_deadlocked;
 
-/// The finding of a run that stood still.
-pub(crate) const STANDSTILL: &str = "always on: no standstill";
 /// How long a run may stand still, however short its timeout is. In `sim`, a timeout says little about real time.
 pub(crate) const STANDSTILL_MIN: Duration = Duration::from_secs(5);
 
@@ -83,7 +82,8 @@ impl ScenarioRunner {
                 continue;
             };
             let message = format!("node `{}` did not answer for {} s", node.name, within.as_secs_f64());
-            self.session.find(blame(STANDSTILL, &message, Some(std::slice::from_ref(process))));
+            let found = blame(Subject::Standstill, &message, Some(std::slice::from_ref(process)));
+            self.session.find(Finding { kind: Kind::Standstill, ..found });
             blocked.push(node);
         }
         blocked
@@ -101,8 +101,11 @@ impl ScenarioRunner {
         let seconds = self.patience().as_secs();
         let message =
             format!("virtual time stands still in {title}, which is given up after {seconds} s of that");
-        let found =
-            blame(STANDSTILL, &message, tokio.block_on(cluster.busy(&cluster.with_threads())).as_deref());
+        let found = blame(
+            Subject::Standstill,
+            &message,
+            tokio.block_on(cluster.busy(&cluster.with_threads())).as_deref(),
+        );
         let _unseen = writeln!(io::stderr(), "warning: {}", printable(&found.message.replace('\n', "; ")));
     }
 
@@ -115,7 +118,10 @@ impl ScenarioRunner {
         let tokio = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let stage = *self.stage.lock();
         let (line, position) = match stage {
-            Stage::Steps => self.position(),
+            Stage::Steps => {
+                let (line, position) = self.position();
+                (line, position.to_string())
+            }
             Stage::Verdict => (None, self.judging()),
             Stage::Shutdown => (None, "while the nodes shut down".to_owned()),
         };
@@ -127,17 +133,17 @@ impl ScenarioRunner {
         );
         let found = if runs_processes {
             blame(
-                STANDSTILL,
+                Subject::Standstill,
                 &message,
                 tokio.block_on(session.cluster.busy(&session.cluster.with_threads())).as_deref(),
             )
         } else {
-            finding(Outcome::Fail, STANDSTILL, message)
+            Finding::new(Outcome::Fail, Subject::Standstill, message)
         };
 
         judge_violations(session);
         report.findings = session.results.lock().findings.clone();
-        report.findings.push(Finding { line, ..found });
+        report.findings.push(Finding { line, kind: Kind::Standstill, ..found });
         (report.exits, report.exits_left_out) = session.exits();
 
         let mut artifacts = tokio.block_on(Artifacts::recorded(session));

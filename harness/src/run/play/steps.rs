@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use regatta::Pid;
 use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle};
 use regatta_scenario::Words;
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Kind;
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{
     Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, ScopedName, Step,
 };
@@ -52,25 +53,31 @@ impl ScenarioRunner {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;
                 if let Some(undecided) = self.monitor.undecided(condition) {
                     let message = format!("`{}` is {undecided}", condition.source().trim());
-                    return Err(StepError { message, values: None, outcome: Outcome::Invalid });
+                    return Err(StepError { outcome: Outcome::Invalid, ..message.into() });
                 }
                 holds.map_err(|unmet| {
                     let values = match unmet {
                         Unmet::Late(values) => values,
                         Unmet::TooCostly(error) => return error.into(),
                     };
+                    let source = condition.source().trim();
+                    let kind = Kind::Await { has_hold: hold.is_some(), source: source.to_owned() };
                     let hold = hold.map(|hold| format!(" for {} without a break", seconds(hold)));
                     let (hold, within) = (hold.unwrap_or_default(), seconds(step.within));
-                    let message =
-                        format!("still not true{hold} after {within}: {}", condition.source().trim());
-                    StepError { message, values: Some(values), outcome: Outcome::Fail }
+                    let message = format!("still not true{hold} after {within}: {source}");
+                    StepError {
+                        message,
+                        values: Some(values),
+                        outcome: Outcome::Fail,
+                        kind: Some(Box::new(kind)),
+                    }
                 })?;
             }
             Action::Snapshot(view) => {
                 let id = step.id.clone().unwrap_or_else(|| format!("step-{}", index + 1));
                 if let Some(found) = self.monitor.snapshot(&id, *view) {
-                    let (message, values, outcome) = (found.message, found.values, found.outcome);
-                    return Err(StepError { message, values, outcome });
+                    let Finding { message, values, outcome, kind, .. } = found;
+                    return Err(StepError { message, values, outcome, kind: Some(Box::new(kind)) });
                 }
             }
             Action::Attach { to, query: AttachQuery::Run(line), expect, .. } => {

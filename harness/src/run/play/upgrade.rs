@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta_node::world::{NodeCommand, NodeError, NodeView};
-use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::document::Finding;
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::model::{Build, Target, Tolerance};
 use regatta_text::plural;
 use tokio::time::{sleep, timeout};
 
 use super::shutdown::shut_down_services;
-use crate::run::session::{Session, StepError, finding};
+use crate::run::session::{Session, StepError};
 use crate::world::Cluster;
 
 /// Moves nodes to a build, one at a time. Returns them in the order of their turns.
@@ -127,7 +128,9 @@ pub(super) fn judge_builds(session: &Session) {
     }
 
     let mut message = String::new();
+    let mut counts = Vec::new();
     for ((node, build), count) in refused {
+        counts.push((build.name().to_owned(), count));
         let (build, count) = (build.name(), plural(count, "message"));
         message += &format!("`{node}` refused {count} on the {build} build\n");
     }
@@ -136,7 +139,8 @@ pub(super) fn judge_builds(session: &Session) {
 
     let logs = session.cluster.logs();
     let causes = logs.iter().flat_map(|(node, log)| causes(log).map(move |line| format!("{node} {line}\n")));
-    let found = Finding { values: Some(causes.collect()), ..finding(Outcome::Fail, READABLE, message) };
+    let found = Finding::failure(Subject::always_on(READABLE), Kind::RefusedMessages(counts), message);
+    let found = Finding { values: Some(causes.collect()), ..found };
     // It comes first: what else went wrong is likely its consequence.
     session.results.lock().findings.insert(0, found);
 }
@@ -150,8 +154,8 @@ fn causes(log: &str) -> impl Iterator<Item = &str> {
 
 /// How often a node is asked whether it is ready.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The finding about refused messages.
-const READABLE: &str = "always on: builds read each other's messages";
+/// The check for refused messages.
+const READABLE: &str = "builds read each other's messages";
 /// How the runtime's log line about a refusal begins.
 const REFUSED: &str = "refused a ";
 /// How many of these lines are shown for each node.

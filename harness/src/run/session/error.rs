@@ -1,6 +1,7 @@
 //! Why a step failed.
 
 use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Kind;
 
 /// Why a step failed. Any error that can be displayed becomes one.
 #[derive(Debug)]
@@ -10,10 +11,12 @@ pub(crate) struct StepError {
     pub(crate) values: Option<String>,
     /// `Fail`; `Internal` if the harness could not do its part; `Invalid` if a load lacks an input.
     pub(crate) outcome: Outcome,
+    /// The kind of its finding. Without one, the message is a part of the signature that users may have under `known`.
+    pub(crate) kind: Option<Box<Kind>>,
 }
 
 impl<E: std::fmt::Display> From<E> for StepError {
     fn from(error: E) -> Self {
-        Self { message: error.to_string(), values: None, outcome: Outcome::Fail }
+        Self { message: error.to_string(), values: None, outcome: Outcome::Fail, kind: None }
     }
 }

@@ -6,6 +6,7 @@ mod faults;
 mod moment;
 mod options;
 mod output;
+mod remark;
 mod state;
 mod step;
 
@@ -14,5 +15,6 @@ pub(crate) use faults::{FaultOrigin, FaultRecord};
 pub use moment::Moment;
 pub(crate) use moment::{condition_ids, explained};
 pub use options::{Breakpoint, RunOptions};
-pub(crate) use state::{Session, finding, step_at};
+pub(crate) use remark::{Remark, RemarkKind};
+pub(crate) use state::{Session, step_at};
 pub(crate) use step::{StepOutcome, StepState};

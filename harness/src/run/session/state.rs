@@ -13,7 +13,7 @@ use regatta_node::history::{Event, EventKind};
 use regatta_node::load::RequestTotals;
 use regatta_node::observe::Points;
 use regatta_node::world::{NodeError, RunContext};
-use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit, Unhidden};
+use regatta_scenario::document::{Figures, Finding, ProcessExit};
 use regatta_scenario::model::Target;
 use regatta_scenario::random::Random;
 use regatta_scenario::{Scenario, World};
@@ -22,6 +22,7 @@ use regatta_text::name_text;
 use super::error::StepError;
 use super::faults::FaultLog;
 use super::options::RunOptions;
+use super::remark::Remark;
 use super::step::StepState;
 use crate::world::Cluster;
 
@@ -50,9 +51,9 @@ pub(crate) struct Session {
 pub(crate) struct Results {
     pub(crate) steps: Vec<StepState>,
     /// What limits the worth of a run that passes.
-    pub(crate) notes: Vec<String>,
+    pub(crate) notes: Vec<Remark>,
     /// What the file asks for and the run has not tested.
-    warnings: Vec<String>,
+    warnings: Vec<Remark>,
     warnings_left_out: u64,
     /// For each kill by a step or a fault: when it was complete, and the node.
     pub(crate) killed: Vec<(Duration, String)>,
@@ -76,9 +77,9 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
+    pub(crate) fn take_warnings(&mut self) -> Vec<Remark> {
         if self.warnings_left_out > 0 {
-            self.warnings.push(format!("and {} more", std::mem::take(&mut self.warnings_left_out)));
+            self.warnings.push(format!("and {} more", std::mem::take(&mut self.warnings_left_out)).into());
         }
         std::mem::take(&mut self.warnings)
     }
@@ -140,7 +141,8 @@ impl Session {
     }
 
     /// Adds a limit on the worth of a run that passes, unless the run has that note already.
-    pub(crate) fn note(&self, note: String) {
+    pub(crate) fn note(&self, note: impl Into<Remark>) {
+        let note = note.into();
         let notes = &mut self.results.lock().notes;
         if !notes.contains(&note) {
             notes.push(note);
@@ -148,7 +150,8 @@ impl Session {
     }
 
     /// Adds something that the file asks for and the run has not tested, unless the run has that warning already.
-    pub(crate) fn warn(&self, warning: String) {
+    pub(crate) fn warn(&self, warning: impl Into<Remark>) {
+        let warning = warning.into();
         let mut results = self.results.lock();
         if results.warnings.contains(&warning) {
             return;
@@ -249,18 +252,6 @@ impl Session {
         let labels = self.shared.registry.labels().into_iter();
         let control = labels.filter(|(_, label)| self.scenario.node(label).is_some());
         control.map(|(pid, label)| (pid.incarnation(), label)).collect()
-    }
-}
-
-/// A finding that is not about a line of the file.
-pub(crate) fn finding(outcome: Outcome, what: impl Into<String>, message: impl Into<String>) -> Finding {
-    Finding {
-        outcome,
-        line: None,
-        what: what.into(),
-        message: message.into(),
-        values: None,
-        unhidden: Unhidden::default(),
     }
 }
 

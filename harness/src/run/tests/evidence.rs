@@ -113,7 +113,7 @@ fn is_clean(text: &str) -> RunReport {
 fn warns(text: &str, words: &str) -> RunReport {
     let report = played(text);
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-    assert!(report.warnings.iter().any(|warning| warning.contains(words)), "{:#?}", report.warnings);
+    assert!(report.warnings.iter().any(|warning| warning.text.contains(words)), "{:#?}", report.warnings);
     report
 }
 

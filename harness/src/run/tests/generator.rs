@@ -93,7 +93,7 @@ fn under_fault(fault: &str, load: &str) -> (RunReport, Shares) {
 
 #[track_caller]
 fn assert_note(report: &RunReport, count: u64, kind: &str) {
-    assert!(report.notes.contains(&format!("load `it`: {count} × {kind}")), "{:#?}", report.notes);
+    assert!(report.notes.contains(&format!("load `it`: {count} × {kind}").into()), "{:#?}", report.notes);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_request_that_meets_the_close_of_an_idle_connection_is_lost_only_if_it_canno
         let is_noted = report
             .notes
             .iter()
-            .any(|note| note.ends_with("closed an idle connection, so a request was sent again"));
+            .any(|note| note.text.ends_with("closed an idle connection, so a request was sent again"));
         (figures(&report).errors > 0, is_noted)
     };
 

@@ -263,7 +263,7 @@ fn only_a_crash_that_names_the_sending_node_ends_the_load() {
 
     let report = crash("user1");
     assert!(
-        report.warnings.iter().any(|it| it.contains("`user1` has ended during the load")),
+        report.warnings.iter().any(|it| it.text.contains("`user1` has ended during the load")),
         "{:?}",
         report.warnings
     );
@@ -275,7 +275,7 @@ fn a_check_that_has_tested_nothing_gets_a_warning() {
         let (report, _) =
             run("", &OPEN.replace("user1", "user"), &format!("path = '/login'\ncheck = \"{check}\""));
         assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
-        report.warnings
+        report.warnings()
     };
     for (check, why) in [
         ("number >= 0", "it reads nothing of the response"),

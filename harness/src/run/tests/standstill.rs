@@ -8,7 +8,7 @@ use regatta_node::behaviour::{Behaviours, Inbox};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World, load_str};
 
-use crate::run::{RunOptions, RunReport, STANDSTILL, run};
+use crate::run::{Remark, RunOptions, RunReport, run};
 use crate::shrink::shrink;
 
 const SLEEP: &str = "[[step]]\nsleep = \"100ms\"\n";
@@ -86,7 +86,11 @@ fn run_in(world: World, behaviour: &str, rest: &str, options: &RunOptions) -> Ru
 #[track_caller]
 fn standstill(report: &RunReport) -> String {
     let [found] = &report.findings[..] else { panic!("{:#?}", report.findings) };
-    assert_eq!((report.outcome, found.what.as_str()), (Outcome::Fail, STANDSTILL), "{found:#?}");
+    assert_eq!(
+        (report.outcome, found.what.as_str()),
+        (Outcome::Fail, "always on: no standstill"),
+        "{found:#?}"
+    );
     assert!(report.artifacts.as_ref().is_some_and(|artifacts| !artifacts.events.is_empty()));
     format!("{}\n{}", found.message, found.values.as_deref().unwrap_or_default())
 }
@@ -156,7 +160,7 @@ fn a_simulation_that_stands_still_with_a_process_locked_is_given_up() {
 fn a_task_that_yields_for_ever_lets_time_pass_and_its_node_is_named() {
     let report = run_in(World::Sim, "spawner", SLEEP, &options());
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-    let is_named = |note: &String| note.contains("a task on `n` ran without ever waiting");
+    let is_named = |note: &Remark| note.text.contains("a task on `n` ran without ever waiting");
     assert!(report.notes.iter().any(is_named), "{:?}", report.notes);
 }
 

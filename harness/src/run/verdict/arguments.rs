@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use regatta_node::instrument::{Misread, Wanted};
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::finding::Subject;
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Action;
 use regatta_text::diagnostic::nearest;
 use regatta_text::name_text;
 
-use crate::run::session::{Session, finding};
+use crate::run::session::Session;
 
 /// Names each argument for which a process has used its default.
 pub(crate) fn judge_arguments(session: &Session) {
@@ -24,9 +25,9 @@ pub(crate) fn judge_arguments(session: &Session) {
         let is_numeric =
             given.trim_start_matches(['"', '-']).starts_with(|first: char| first.is_ascii_digit());
         if *wanted == Wanted::Number && is_numeric {
-            session.find(finding(
+            session.find(Finding::new(
                 Outcome::Invalid,
-                "argument",
+                Subject::Argument,
                 format!("{message}, so its default was used"),
             ));
         } else {

@@ -9,20 +9,18 @@ use regatta_node::load::{RequestTotal, WrongBody};
 use regatta_node::world::conditions;
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome, WRONG_BODIES};
 use regatta_scenario::model::{HttpRequests, Load, RequestCount};
 use regatta_text::name_text;
 
 use super::grounds::Gap;
-use crate::run::session::{Session, finding};
-
-/// How the name of a finding about a body begins.
-pub(crate) const BODY_OF: &str = "body of ";
+use crate::run::session::Session;
 
 /// The names of a file's checks of bodies, as their findings have them.
 pub(crate) fn body_checks(scenario: &Scenario) -> BTreeSet<String> {
     let loads = scenario.loads.iter();
-    loads.flat_map(|load| checked_requests(load).map(|name| check_name(load, name))).collect()
+    loads.flat_map(|load| checked_requests(load).map(|name| subject(load, name).to_string())).collect()
 }
 
 /// The checks that have examined a response, in each load that has them.
@@ -33,7 +31,7 @@ pub(crate) fn judged_bodies(session: &Session) -> BTreeSet<String> {
         for name in checked_requests(load) {
             let total = results.request_totals.get(&load.id).and_then(|totals| totals.get(name));
             if total.is_none_or(|total| total.count(RequestCount::Accepted) == 0) {
-                judged.remove(&check_name(load, name));
+                judged.remove(&subject(load, name).to_string());
             }
         }
     }
@@ -50,7 +48,7 @@ pub(super) fn judge(session: &Session) -> Vec<Gap> {
                 gaps.push(unanswered(load, name));
             } else if let Some(why) = &total.vacuity {
                 let request = shown(load, name);
-                gaps.push(Gap::Warning(format!(
+                gaps.push(Gap::warning(format!(
                     "the `check` of `{request}` may have tested nothing: {}",
                     name_text(why)
                 )));
@@ -64,10 +62,10 @@ pub(super) fn judge(session: &Session) -> Vec<Gap> {
 fn unanswered(load: &Load, name: &str) -> Gap {
     let why = format!("no request `{}` is known to have got an accepted status", shown(load, name));
     if checked_requests(load).all(|checked| checked != name) {
-        return Gap::Warning(why);
+        return Gap::warning(why);
     }
     let found =
-        finding(Outcome::Invalid, check_name(load, name), format!("`check` had nothing to judge: {why}"));
+        Finding::new(Outcome::Invalid, subject(load, name), format!("`check` had nothing to judge: {why}"));
     Gap::NoEvidence(Finding { line: Some(load.line), ..found })
 }
 
@@ -82,7 +80,11 @@ fn report_wrong_body(session: &Session, load: &Load, name: &str, total: &Request
         session.note(format!("`{}` has a wrong body in {share}: {why}", shown(load, name)));
     } else {
         let values = format!("in {share}; in the first:\n{}", values.join("\n"));
-        let found = finding(Outcome::Fail, check_name(load, name), format!("a body is wrong: {why}"));
+        let found = Finding::failure(
+            subject(load, name),
+            Kind::WrongBody(why.clone()),
+            format!("a body is wrong: {why}"),
+        );
         session.find(Finding { line: Some(load.line), values: Some(values), ..found });
     }
 }
@@ -93,8 +95,8 @@ fn checked_requests(load: &Load) -> impl Iterator<Item = &str> {
     requests.filter(|it| it.check.is_some()).map(|it| it.name.as_deref().unwrap_or_default())
 }
 
-fn check_name(load: &Load, name: &str) -> String {
-    format!("{BODY_OF}`{}`", shown(load, name))
+fn subject(load: &Load, name: &str) -> Subject {
+    Subject::Body { request: if name.is_empty() { &load.id } else { name }.to_owned() }
 }
 
 fn shown(load: &Load, name: &str) -> String {

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta_node::history::{
-    ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_MAX, FinishedRun, History, LINEARIZABLE,
-    Linearizability, NO_PANIC, OPERATIONS_KEPT, Rules, Subject, calm_since_ns,
+    self, ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_MAX, FinishedRun, History, LINEARIZABLE,
+    Linearizability, NO_PANIC, OPERATIONS_KEPT, Rules, Violation, calm_since_ns,
 };
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::evidence::{CheckEvidence, Evidence, Examined, ToleratedStep};
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Expectation, JEPSEN, Rule, Tolerance};
@@ -17,14 +18,14 @@ use regatta_scenario::swarm;
 use regatta_text::name_text;
 
 use super::clients::{Clients, declared};
-use super::grounds::{Checked, Gap, Grounds, SKIPPED, TOLERATED};
+use super::grounds::{Checked, Gap, Grounds, failure, no_verdict};
 use super::judge::{KeptHistory, collect_history, collect_panics, is_judged, mention_panic};
 use super::linear::Judged;
 use super::strikes::Strikes;
 use super::{bodies, command, doubts, linear, recovery};
 use crate::run::inject::rule_of;
 use crate::run::observe::Monitor;
-use crate::run::session::{Session, StepOutcome, finding};
+use crate::run::session::{RemarkKind, Session, StepOutcome};
 
 /// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
 /// count: the others did not get the time to be met.
@@ -46,17 +47,19 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
         results.push(CheckEvidence { id: expectation.id.clone(), result: checked.result() });
 
         let checker = if let Rule::History(name) = &expectation.rule { Some(name.as_str()) } else { None };
-        let about = |found| Finding {
+        let about = |found: Finding| Finding {
             line: Some(expectation.line),
-            what: format!("expectation `{}`", expectation.id),
-            ..found
+            ..found.about(Subject::Expectation { id: expectation.id.clone() })
         };
-        let warning =
-            |text: &str| Gap::Warning(format!("expectation `{}` {text}", name_text(&expectation.id)));
+        let warning = |kind: RemarkKind, text: &str| {
+            Gap::Warning(kind.saying(format!("expectation `{}` {text}", name_text(&expectation.id))))
+        };
         match checked {
             Checked::Held(_) => {
                 let doubt = doubts::about(session, expectation, &verdict);
-                gaps.extend(doubt.map(|why| warning(&format!("may have tested nothing: {why}"))));
+                gaps.extend(
+                    doubt.map(|why| warning(RemarkKind::Other, &format!("may have tested nothing: {why}"))),
+                );
             }
             Checked::Objected(found) if checker == Some(NO_PANIC) => {
                 session.results.lock().findings.splice(..0, found.into_iter().map(about));
@@ -64,9 +67,11 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
             Checked::Objected(found) => session.results.lock().findings.extend(found.into_iter().map(about)),
             Checked::Vacuous(why) => {
                 vacuous.extend(checker);
-                gaps.push(Gap::NoEvidence(about(finding(Outcome::Invalid, "", why))));
+                gaps.push(Gap::NoEvidence(about(no_verdict(why))));
             }
-            Checked::AfterFailedStep => gaps.push(warning(SKIPPED)),
+            Checked::AfterFailedStep => {
+                gaps.push(warning(RemarkKind::SkippedCheck, "was not judged, because a step has failed"));
+            }
             Checked::CutShort => {}
         }
     }
@@ -74,7 +79,8 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     let snapshots = session.scenario.snapshots.iter().zip(&taken);
     for (snapshot, _) in snapshots.filter(|(_, taken)| checks.is_complete && !**taken) {
         let message = format!("was never taken: the point `{}` was not reached", snapshot.after);
-        session.find(finding(Outcome::Fail, format!("snapshot `{}`", snapshot.id), message));
+        let subject = Subject::Snapshot { id: snapshot.id.clone() };
+        session.find(Finding::failure(subject, Kind::MissedSnapshot(snapshot.after.clone()), message));
     }
     mention_panic(session, until);
 
@@ -137,12 +143,14 @@ impl<'a> Checks<'a> {
     ) -> Checked {
         let source = condition.source().trim();
         if let Some(undecided) = verdict.undecided() {
-            return finding(Outcome::Invalid, "", format!("`{source}` is {undecided}")).into();
+            return no_verdict(format!("`{source}` is {undecided}")).into();
         }
         match &verdict.failed {
-            Some(why) => {
-                let message = format!("`{}` {why}: {source}", expectation.kind);
-                Finding { values: verdict.values(expectation), ..finding(Outcome::Fail, "", message) }.into()
+            Some(breach) => {
+                let key = expectation.kind.to_owned();
+                let message = format!("`{key}` {breach}: {source}");
+                let kind = Kind::Condition { key, breach: breach.clone(), source: source.to_owned() };
+                Finding { values: verdict.values(expectation), ..failure(kind, message) }.into()
             }
             None if !self.is_complete => Checked::CutShort,
             None => Checked::counted(
@@ -186,7 +194,7 @@ impl<'a> Checks<'a> {
             _ if !self.is_complete => return Checked::CutShort,
             (_, None) => {
                 let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
-                return finding(Outcome::Invalid, "", message).into();
+                return no_verdict(message).into();
             }
             (None, Some(history)) => history,
         };
@@ -194,13 +202,13 @@ impl<'a> Checks<'a> {
         if expectation.answered.is_some() {
             return without_clients(name).into();
         }
-        self.check_plain(name, built_in.and_then(Subject::of), history)
+        self.check_plain(name, built_in.and_then(history::Subject::of), history)
     }
 
     fn check_clients(&self, name: &str, checker: &dyn Linearizability, expectation: &Expectation) -> Checked {
         let Some(history) = self.client_history() else {
             let message = format!("the history is too long to check: {OPERATIONS_KEPT}");
-            return finding(Outcome::Invalid, "", message).into();
+            return no_verdict(message).into();
         };
         match linear::check(self.session, name, checker.verdict(history, &expectation.printed)) {
             Judged::Accepted => self.clients().examined_by(name, expectation.answered),
@@ -215,7 +223,7 @@ impl<'a> Checks<'a> {
                 {
                     found.message += &format!("\n{why}");
                 }
-                found.into()
+                (*found).into()
             }
         }
     }
@@ -230,7 +238,7 @@ impl<'a> Checks<'a> {
             .get(name)
             .filter(|_| !session.scenario.known.is_empty())?;
         match linear::check(session, name, checker.verdict(self.client_history()?, &expectation.printed)) {
-            Judged::Refused(found) => Some(found.into()),
+            Judged::Refused(found) => Some((*found).into()),
             Judged::NoEvidence(_) => None,
             Judged::Accepted => {
                 Some(self.clients().examined_by(name, None)).filter(|it| matches!(it, Checked::Held(_)))
@@ -239,26 +247,28 @@ impl<'a> Checks<'a> {
     }
 
     /// Runs a checker that can only accept or refuse. A built-in one has a `subject`.
-    fn check_plain(&self, name: &str, subject: Option<Subject>, history: &History) -> Checked {
+    fn check_plain(&self, name: &str, subject: Option<history::Subject>, history: &History) -> Checked {
         let Some(checker) = self.session.options.behaviours.checker(name) else {
-            return finding(Outcome::Internal, "", format!("there is no checker `{name}`")).into();
+            let message = format!("there is no checker `{name}`");
+            return Finding::new(Outcome::Internal, Subject::Unknown, message).into();
         };
-        if matches!(subject, Some(Subject::Messages | Subject::NumberedMessages))
+        if matches!(subject, Some(history::Subject::Messages | history::Subject::NumberedMessages))
             && !self.session.shared.recorder.messages
         {
             let message = format!("`{name}` cannot be judged: a run with a load records no messages");
-            return finding(Outcome::Invalid, "", message).into();
+            return no_verdict(message).into();
         }
 
         if let Err(wrong) = checker(history) {
             let message = format!("the history violates `{name}`");
-            return Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) }.into();
+            return Finding { values: Some(wrong.clone()), ..failure(Kind::Violation(wrong), message) }
+                .into();
         }
         subject.map_or(Checked::Held(Examined::Ran), |subject| {
             let if_none = format!("`{name}` had nothing to judge: {}", subject.absence());
             match subject.count_in(history) {
                 // Correct files have this checker without a monitor, as a guard against notices that no process has asked for.
-                0 if subject == Subject::Monitors => {
+                0 if subject == history::Subject::Monitors => {
                     self.session.warn(if_none);
                     Checked::Held(Examined::Ran)
                 }
@@ -272,7 +282,8 @@ impl<'a> Checks<'a> {
         let probes = self.session.results.lock().load_probes.clone();
         if let Some((load, Err(why))) = probes.iter().find(|(_, result)| result.is_err()) {
             let message = format!("the load `{load}` gets no accepted response once the faults have ended");
-            return Finding { values: Some(why.clone()), ..finding(Outcome::Fail, "", message) }.into();
+            let found = failure(Kind::UnansweredLoad(load.clone()), message);
+            return Finding { values: Some(why.clone()), ..found }.into();
         }
 
         let clients = self.clients();
@@ -334,7 +345,7 @@ impl<'a> Checks<'a> {
     /// Adds the evidence of the clients, faults, loads and steps to that of the checks.
     fn grounds(&self, checks: Vec<CheckEvidence>, snapshots: u64, mut gaps: Vec<Gap>) -> Grounds {
         if declared(self.session).next().is_some() && self.client_history().is_none() {
-            gaps.push(Gap::Warning(format!(
+            gaps.push(Gap::warning(format!(
                 "the operations of the clients were neither judged nor counted: {OPERATIONS_KEPT}"
             )));
         }
@@ -348,7 +359,8 @@ impl<'a> Checks<'a> {
         let tolerated_steps = tolerated_steps(self.session);
         gaps.extend(tolerated_steps.iter().map(|ToleratedStep { index, verb, error, .. }| {
             let error = name_text(error.lines().next().unwrap_or_default());
-            Gap::Warning(format!("step {} (`{verb}`) {TOLERATED}: {error}", index + 1))
+            let text = format!("step {} (`{verb}`) has failed, which the file tolerates: {error}", index + 1);
+            Gap::Warning(RemarkKind::ToleratedStep.saying(text))
         }));
 
         let results = self.session.results.lock();
@@ -356,7 +368,7 @@ impl<'a> Checks<'a> {
             self.session.scenario.loads.iter().filter(|load| !results.loads.contains_key(&load.id));
         gaps.extend(
             unmeasured
-                .map(|load| Gap::Warning(format!("load `{}` has measured nothing", name_text(&load.id)))),
+                .map(|load| Gap::warning(format!("load `{}` has measured nothing", name_text(&load.id)))),
         );
 
         let evidence = Evidence {
@@ -393,7 +405,7 @@ fn tolerated_steps(session: &Session) -> Vec<ToleratedStep> {
 
 /// `answered` is a share of the operations of clients, which only a check of linearizability has.
 fn without_clients(checker: &str) -> Finding {
-    finding(Outcome::Invalid, "", format!("`{checker}` has no clients, so `answered` cannot be judged"))
+    no_verdict(format!("`{checker}` has no clients, so `answered` cannot be judged"))
 }
 
 /// One finding for each rule that is broken, with its first violation.
@@ -401,13 +413,17 @@ fn check_rules(rules: &Rules, run: &FinishedRun<'_>) -> Vec<Finding> {
     let mut violations = rules(run);
     let mut reported = BTreeSet::new();
     violations.retain(|violation| reported.insert(violation.rule.clone()));
-    let findings = violations.into_iter().map(|violation| {
-        let (outcome, message) = if violation.is_unjudged {
-            (Outcome::Invalid, format!("cannot judge {}", violation.rule))
-        } else {
-            (Outcome::Fail, format!("the history breaks a rule: {}", violation.rule))
-        };
-        Finding { values: Some(violation.details), ..finding(outcome, "", message) }
-    });
-    findings.collect()
+    violations.into_iter().map(of_violation).collect()
+}
+
+/// The finding about a rule, without its expectation.
+pub(super) fn of_violation(violation: Violation) -> Finding {
+    let Violation { rule, details, is_unjudged, panic, .. } = violation;
+    let found = if is_unjudged {
+        no_verdict(format!("cannot judge {rule}"))
+    } else {
+        let message = format!("the history breaks a rule: {rule}");
+        failure(panic.map_or(Kind::BrokenRule(rule), Kind::Panic), message)
+    };
+    Finding { values: Some(details), ..found }
 }

@@ -7,13 +7,14 @@ use regatta_node::behaviour::Behaviours;
 use regatta_node::history::{
     ANSWERS_AGAIN, ClientHistory, ClientLog, End, LINEARIZABLE, Operation, Shows, client_logs,
 };
-use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{ClientEvidence, Examined, OperationCounts};
+use regatta_scenario::document::finding::{Kind, Subject};
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Action, JEPSEN, Rule, SpawnResult, StartMode};
 use regatta_text::{name_text, plural};
 
-use super::grounds::{Checked, Gap, listed};
-use crate::run::session::{Session, finding};
+use super::grounds::{Checked, Gap, failure, listed};
+use crate::run::session::Session;
 
 /// The share of answered operations below which a report has a note.
 const NOTED_BELOW: f64 = 0.5;
@@ -67,7 +68,8 @@ impl<'a> Clients<'a> {
             format!("only {} of {} operations of `{checker}` were answered", counts.answered, counts.ended());
         match least {
             Some(least) if is_below(least, counts.ended()) => {
-                return finding(Outcome::Fail, "", format!("{few}, and `answered` is {least}")).into();
+                let kind = Kind::TooFewAnswers(checker.to_owned());
+                return failure(kind, format!("{few}, and `answered` is {least}")).into();
             }
             None if is_below(NOTED_BELOW, counts.ended()) => {
                 self.session.note(format!("{few}, so the run proves little; `answered` can demand more"));
@@ -128,7 +130,7 @@ impl<'a> Clients<'a> {
         let mut gaps = Vec::new();
         for checker in self.checkers().into_iter().filter(|checker| !is_explained(checker)) {
             gaps.extend(self.unjudged(checker));
-            gaps.extend(self.weaknesses(checker).into_iter().map(Gap::Warning));
+            gaps.extend(self.weaknesses(checker).into_iter().map(Gap::warning));
         }
         gaps
     }
@@ -154,9 +156,9 @@ impl<'a> Clients<'a> {
         );
         // A program prints a history only to have it judged. Another client may be there for its traffic.
         if checker == JEPSEN && !self.is_expected(ANSWERS_AGAIN) {
-            return Some(Gap::NoEvidence(finding(Outcome::Invalid, "history", message)));
+            return Some(Gap::NoEvidence(Finding::new(Outcome::Invalid, Subject::History, message)));
         }
-        (self.most_shown(checker) > Shows::Nothing).then_some(Gap::Warning(message))
+        (self.most_shown(checker) > Shows::Nothing).then_some(Gap::warning(message))
     }
 
     fn weaknesses(&self, checker: &str) -> Vec<String> {

@@ -1,13 +1,14 @@
 //! The verdict on a command that is an expectation.
 
 use regatta_node::world::NoAnswer;
+use regatta_scenario::document::Finding;
 use regatta_scenario::document::evidence::Examined;
-use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::document::finding::Kind;
 use regatta_scenario::model::{Expectation, RequestCount, RunCommand, Target};
 use regatta_text::name_text;
 
-use super::grounds::{Checked, listed};
-use crate::run::session::{Session, finding};
+use super::grounds::{Checked, failure, listed, no_verdict};
+use crate::run::session::Session;
 
 /// Reads the result that the run has kept after its calm phase.
 pub(super) fn check(session: &Session, expectation: &Expectation) -> Checked {
@@ -58,10 +59,10 @@ pub(crate) fn failed(session: &Session, node: &str, file: &str, why: NoAnswer) -
         NoAnswer::Failed(why) => why,
         NoAnswer::Broken(why) => return unjudged(&format!("on `{node}`, {why}")),
     };
-    // The message tells failures apart, so it has neither the node nor the output.
-    let mut lines = why.lines();
-    let message = format!("the command fails: {}", lines.next().unwrap_or_default());
-    let mut values: Vec<String> = lines.map(str::to_owned).collect();
+    let (reason, output) = why.split_once('\n').unwrap_or((&why, ""));
+    let message = format!("the command fails: {reason}");
+    let mut values: Vec<String> = output.lines().map(str::to_owned).collect();
+    let kind = Kind::Command { reason: reason.to_owned(), output: output.to_owned() };
 
     let results = session.results.lock();
     let output = if results.files.contains_key(file) {
@@ -76,10 +77,10 @@ pub(crate) fn failed(session: &Session, node: &str, file: &str, why: NoAnswer) -
             index + 1
         ));
     }
-    Finding { values: Some(values.join("\n")), ..finding(Outcome::Fail, "", message) }
+    Finding { values: Some(values.join("\n")), ..failure(kind, message) }
 }
 
 /// The finding of a command whose end says nothing about the service.
 pub(crate) fn unjudged(why: &str) -> Finding {
-    finding(Outcome::Invalid, "", format!("the command cannot judge the run: {why}"))
+    no_verdict(format!("the command cannot judge the run: {why}"))
 }

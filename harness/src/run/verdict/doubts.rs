@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use regatta_node::history::{Event, EventKind, NO_PANIC, STATE_ENTERED};
 use regatta_node::world::STATE_DENIED;
-use regatta_os::system::Escape;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Expectation, Piece, Rule};
@@ -32,14 +31,15 @@ pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verd
 }
 
 impl RunReport {
-    /// Warns if `no-panic` has held in a simulation that could not watch all threads.
-    pub(crate) fn warn_of_real_threads(&mut self) {
+    /// Warns if `no-panic` has held in a simulation that could not watch all threads. `cause` says who has started them.
+    pub(crate) fn warn_of_real_threads(&mut self, cause: Option<String>) {
         if self.findings.is_empty()
             && self.scenario.expectations.iter().any(forbids_panics)
-            && let Some(cause) = self.escapes.iter().find(|it| it.ends_with(&Escape::Thread.describe()))
+            && let Some(cause) = cause
         {
-            self.warnings
-                .push(format!("{cause}, whose panics `{NO_PANIC}` does not see; set `threads = true`"));
+            self.warnings.push(
+                format!("{cause}, whose panics `{NO_PANIC}` does not see; set `threads = true`").into(),
+            );
         }
     }
 }

@@ -5,17 +5,14 @@ use std::time::Duration;
 
 use regatta_node::history::{NO_PANIC, Tail, line_time, panics};
 use regatta_node::instrument::last_panic;
+use regatta_scenario::document::finding::{Ending, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
 
+use super::checks::of_violation;
 use super::further::judge_further;
-use super::judge::{EXITED, collect_panics, failed_service, judge_violations};
-use crate::run::session::{Session, finding};
-
-/// The message of the end itself. Only the parent process learns the status, and appends it.
-pub(crate) const SIMULATION_ENDED: &str = "the program of the simulation has ended";
-/// How the values of that finding begin if the thread that has ended the program was panicking, as in a hook that exits.
-pub(crate) const DURING_PANIC: &str = "during a panic: ";
+use super::judge::{collect_panics, failed_service, judge_violations};
+use crate::run::session::Session;
 
 /// An older line is unlikely to give the reason for the end, and different bugs would share it.
 const LATELY: Duration = Duration::from_secs(1);
@@ -29,23 +26,36 @@ pub(crate) fn judge_ended(session: &Session, node: Option<String>, is_panicking:
     judge_further(session, now);
     judge_violations(session);
 
-    let panic = last_panic().as_ref().and_then(panics::describe);
-    let lines = match panic {
-        Some(panic) if is_panicking => vec![format!("{DURING_PANIC}{panic}")],
-        _ => {
-            let mut lines = last_lines(session, node, now).unwrap_or_default();
-            lines.extend(panic.filter(|_| !session.has_findings()).map(|it| format!("before that, {it}")));
-            lines
-        }
-    };
-    let values = (!lines.is_empty()).then(|| lines.join("\n"));
-
+    let end = end(session, node, now, is_panicking);
     let mut findings = session.results.lock().findings.clone();
     // A program that ends while its nodes shut down has been judged before.
     let mut seen = BTreeSet::new();
     findings.retain(|it| seen.insert((it.what.clone(), it.message.clone(), it.values.clone())));
-    findings.push(Finding { values, ..finding(Outcome::Fail, EXITED, SIMULATION_ENDED) });
+    findings.push(end);
     findings
+}
+
+/// The finding of the end itself. Only the parent process learns the status, and completes it.
+fn end(session: &Session, node: Option<String>, now: Duration, is_panicking: bool) -> Finding {
+    let of_kind = |kind| Finding::failure(Subject::Exit, kind, "the program of the simulation has ended");
+    let event = last_panic();
+    let description = event.as_ref().and_then(panics::describe);
+
+    // A panic hook may exit, for example.
+    if is_panicking && let Some(panic) = event.and_then(|event| panics::data(&event, None)) {
+        let values = description.map(|description| format!("during a panic: {description}"));
+        return Finding { values, ..of_kind(Kind::Panic(panic)) };
+    }
+
+    let last = last_lines(session, node, now);
+    let output = last.as_ref().map(|(_, lines)| lines.clone()).unwrap_or_default();
+    let mut found = of_kind(Kind::Exit { ending: Ending::Simulation(String::new()), output });
+    found.values =
+        last.map(|(node, lines)| format!("{lines}\nin this run, those were the last lines of `{node}`"));
+    if let Some(description) = description.filter(|_| !session.has_findings()) {
+        found.add_context(&format!("before that, {description}"));
+    }
+    found
 }
 
 /// Fails each `no-panic` with its first panic. Other checkers may be the user's code, which cannot run now.
@@ -55,19 +65,15 @@ fn judge_panics(session: &Session, now: Duration) {
             && let Some(history) = collect_panics(session, &expectation.except, now)
             && let Some(violation) = history.events.first().and_then(|it| panics::violation(it, None))
         {
-            let what = format!("expectation `{}`", expectation.id);
-            let message = format!("the history breaks a rule: {}", violation.rule);
-            session.find(Finding {
-                line: Some(expectation.line),
-                values: Some(violation.details),
-                ..finding(Outcome::Fail, what, message)
-            });
+            let found = of_violation(violation).about(Subject::Expectation { id: expectation.id.clone() });
+            session.find(Finding { line: Some(expectation.line), ..found });
         }
     }
 }
 
-/// What the service has lately printed or logged on `node`, or else on the node that has logged last.
-fn last_lines(session: &Session, node: Option<String>, now: Duration) -> Option<Vec<String>> {
+/// What the service has lately printed or logged on `node`, or else on the node that has logged last. Returns the node
+/// and the lines, if there are any.
+fn last_lines(session: &Session, node: Option<String>, now: Duration) -> Option<(String, String)> {
     let logs = session.cluster.context().logs.as_ref()?;
     let node = node.or_else(|| logs.last_node())?;
     let log = logs.texts().remove(&node)?;
@@ -78,9 +84,6 @@ fn last_lines(session: &Session, node: Option<String>, now: Duration) -> Option<
         None => (!line.contains(" regatta::") && !line.contains(" regatta_")).then(|| (at, line.trim())),
     });
     let tail: Tail = of_service.collect();
-    let mut lines: Vec<String> = tail.excerpt().into_iter().map(str::to_owned).collect();
-    if !lines.is_empty() {
-        lines.push(format!("in this run, those were the last lines of `{node}`"));
-    }
-    Some(lines)
+    let lines = tail.excerpt();
+    (!lines.is_empty()).then(|| (node, lines.join("\n")))
 }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use regatta_node::history::{Event, EventKind, NO_PANIC, SERVICE_FAILED, masked, panics};
 use regatta_scenario::document::Finding;
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::model::{Expectation, Rule};
 
+use super::checks::of_violation;
 use super::judge::error_of_service;
 use crate::run::session::Session;
 
@@ -38,12 +40,9 @@ pub(crate) fn judge_further(session: &Session, until: Duration) {
 
 /// Replaces the finding of `no-panic`. A checker sees only the events, which lack the place of a process's panic.
 fn complete_panics(session: &Session, expectation: &Expectation, until: Duration) {
-    let what = format!("expectation `{}`", expectation.id);
-    let is_own = |it: &Finding| {
-        it.what == what && panics::parse(&it.message, it.values.as_deref().unwrap_or_default()).is_some()
-    };
+    let subject = Subject::Expectation { id: expectation.id.clone() };
+    let is_own = |it: &Finding| it.subject == subject && matches!(it.kind, Kind::Panic(_));
     let Some(index) = session.results.lock().findings.iter().position(is_own) else { return };
-    let first = session.results.lock().findings[index].clone();
 
     let recorder = &session.shared.recorder;
     let (mut events, _) = recorder.panics();
@@ -60,9 +59,8 @@ fn complete_panics(session: &Session, expectation: &Expectation, until: Duration
         // A link passes a panic on to other processes, and so does the thread of an entry function.
         let is_passed_on = place.is_none() && located.contains(message);
         (!is_passed_on && seen.entry(place).or_default().admits(session, message)).then(|| Finding {
-            message: format!("the history breaks a rule: {}", violation.rule),
-            values: Some(violation.details),
-            ..first.clone()
+            line: Some(expectation.line),
+            ..of_violation(violation).about(subject.clone())
         })
     });
     let all: Vec<Finding> =

@@ -6,21 +6,16 @@
 use std::num::NonZeroU64;
 
 use regatta_scenario::document::evidence::{CheckResult, Evidence, Examined, Skip};
+use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, exit};
 use regatta_text::name_text;
 
-use crate::run::session::Session;
+use crate::run::session::{Remark, Session};
 
 /// Names that one message lists.
 const NAMES_SHOWN_MAX: usize = 5;
-
-/// Parts of the warnings about what random faults do to any service: steps fail, and strikes find no node.
-pub(crate) const USUAL_UNDER_FAULTS: [&str; 3] = [TOLERATED, SKIPPED, MISSED];
-pub(super) const TOLERATED: &str = "has failed, which the file tolerates";
-pub(super) const SKIPPED: &str = "was not judged, because a step has failed";
-pub(super) const MISSED: &str = "missed its aim";
 
 /// What a check returns.
 #[must_use]
@@ -67,6 +62,16 @@ impl From<Finding> for Checked {
     }
 }
 
+/// The failure that a check has found. The caller of the check adds the expectation.
+pub(super) fn failure(kind: Kind, message: String) -> Finding {
+    Finding::failure(Subject::Unknown, kind, message)
+}
+
+/// The same for a check that cannot decide.
+pub(super) fn no_verdict(message: String) -> Finding {
+    Finding::new(Outcome::Invalid, Subject::Unknown, message)
+}
+
 /// Something that the file asks for, and that the run has not tested.
 pub(super) enum Gap {
     /// A check could not have failed.
@@ -74,7 +79,14 @@ pub(super) enum Gap {
     /// A fault has reached nothing.
     IdleFault(Finding),
     /// A correct file can have this gap too.
-    Warning(String),
+    Warning(Remark),
+}
+
+impl Gap {
+    /// A warning of no particular kind.
+    pub(super) fn warning(text: String) -> Self {
+        Self::Warning(text.into())
+    }
 }
 
 /// What a run has tested, and what it has not.

@@ -4,18 +4,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta_node::history::{
-    Archive, ClientHistory, Event, EventKind, History, NO_PANIC, SERVICE_FAILED, panics,
+    Archive, ClientHistory, Event, EventKind, History, NO_PANIC, SERVICE_FAILED, ServiceFailure, panics,
 };
 use regatta_node::observe::Views;
 use regatta_node::world::LastWords;
+use regatta_scenario::document::finding::{Ending, Flaw, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
 use super::{reach, restarts};
-use crate::run::session::{Session, finding};
-
-/// The finding of a service that has exited or aborted.
-pub(crate) const EXITED: &str = "always on: the program does not end";
+use crate::run::session::Session;
 
 /// Names the first panic of a task if no expectation looks for panics. A client sees only a connection that has closed.
 /// The panics of processes are among the exits of the report.
@@ -32,9 +30,10 @@ pub(super) fn mention_panic(session: &Session, until: Duration) {
         return session.note(format!("{panic}; `history = \"{NO_PANIC}\"` fails such a run"));
     }
     // The finding of a service that has ended names the panic on its own node.
-    if let Some(found) = session.results.lock().findings.iter_mut().find(|found| found.what != EXITED) {
-        let values = found.values.take().map(|values| format!("{}\n", values.trim_end())).unwrap_or_default();
-        found.values = Some(format!("{values}in this run, {panic}"));
+    if let Some(found) =
+        session.results.lock().findings.iter_mut().find(|found| found.subject != Subject::Exit)
+    {
+        found.add_context(&format!("in this run, {panic}"));
     }
 }
 
@@ -101,7 +100,10 @@ fn history_of(session: &Session, events: Vec<Event>) -> History {
 pub(crate) fn judge_violations(session: &Session) {
     let mut violations = session.shared.instruments.observed.lock().findings();
     let findings = &mut session.results.lock().findings;
-    violations.retain(|new| findings.iter().all(|known| known.message != new.message));
+    let is_same = |one: &Finding, other: &Finding| {
+        one.subject == other.subject && one.kind.place() == other.kind.place()
+    };
+    violations.retain(|new| !findings.iter().any(|known| is_same(known, new)));
     findings.splice(..0, violations);
 }
 
@@ -109,10 +111,12 @@ pub(crate) fn judge_violations(session: &Session) {
 pub(crate) fn judge_exits(session: &Session) {
     let exits = session.cluster.nodes().into_iter().filter_map(|node| {
         let LastWords { status, lines } = node.control.last_words()?;
-        let message = format!("the program of `{}` has ended with {status}", node.name);
+        let ending = Ending::Node(status.to_string());
+        let message = format!("the program of `{}` {ending}", node.name);
+        let values = (!lines.is_empty()).then(|| lines.clone());
         Some(Finding {
-            values: Some(lines).filter(|lines| !lines.is_empty()),
-            ..finding(Outcome::Fail, EXITED, message)
+            values,
+            ..Finding::failure(Subject::Exit, Kind::Exit { ending, output: lines }, message)
         })
     });
     let exits: Vec<Finding> = exits.chain(failed_service(session)).collect();
@@ -137,8 +141,9 @@ pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
 pub(super) fn error_of_service(session: &Session, Event { at_ns, kind }: Event) -> Option<Finding> {
     let EventKind::Recorded { node, value, .. } = kind else { return None };
 
-    let seconds = at_ns as f64 / 1e9;
-    let mut values = format!("on `{node}`, {seconds:.3} s into the run: {}", value.as_str()?);
+    let failure = serde_json::from_value(value).ok()?;
+    let mut found =
+        of_failure(&node, Duration::from_nanos(at_ns), failure, "a service has ended with an error");
 
     // To the service, a task that has panicked often looks like a closed channel.
     let is_panic = |event: &Event| {
@@ -148,12 +153,16 @@ pub(super) fn error_of_service(session: &Session, Event { at_ns, kind }: Event) 
     if let Some(Event { kind: EventKind::TaskPanicked { place, message, .. }, .. }) =
         session.shared.recorder.select(&is_panic).pop()
     {
-        values += &format!("\nbefore that, a task had panicked in {place}: {message}");
+        found.add_context(&format!("before that, a task had panicked in {place}: {message}"));
     }
-    Some(Finding {
-        values: Some(values),
-        ..finding(Outcome::Fail, EXITED, "a service has ended with an error")
-    })
+    Some(found)
+}
+
+/// The finding of a service or a program that has failed on a node.
+pub(super) fn of_failure(node: &str, at: Duration, failure: ServiceFailure, message: &str) -> Finding {
+    let lead = format!("on `{node}`, {:.3} s into the run", at.as_secs_f64());
+    let details = failure.to_string();
+    Finding::failure(Subject::Exit, failure.into(), message).occurred(at, &lead, &details)
 }
 
 /// Checks what must hold in every scenario: messages are delivered whole, once and in order, a lost message
@@ -162,21 +171,24 @@ pub(crate) fn judge_always(session: &Session) {
     let received = session.shared.tallies.total();
     for (label, counts) in &received {
         let forbidden = [
-            (counts.out_of_order, "messages out of order"),
-            (counts.corrupt, "corrupt messages"),
-            (counts.duplicates, "messages twice"),
-            (counts.uninvited, "signals of links and monitors that had ended"),
+            (counts.out_of_order, Flaw::OutOfOrder, "messages out of order"),
+            (counts.corrupt, Flaw::Corrupt, "corrupt messages"),
+            (counts.duplicates, Flaw::Duplicate, "messages twice"),
+            (counts.uninvited, Flaw::Uninvited, "signals of links and monitors that had ended"),
         ];
-        let found = forbidden.iter().filter(|(count, _)| *count > 0);
-        let found: Vec<_> = found.map(|(count, what)| format!("{count} {what}")).collect();
+        let found = forbidden.iter().filter(|(count, ..)| *count > 0);
+        let (flaws, found): (Vec<_>, Vec<_>) =
+            found.map(|(count, flaw, what)| (*flaw, format!("{count} {what}"))).unzip();
         if !found.is_empty() {
             let message = format!("`{label}` received {}", found.join(", "));
-            session.find(finding(Outcome::Fail, "always on: whole, once, in order", message));
+            let subject = Subject::always_on("whole, once, in order");
+            session.find(Finding::failure(subject, Kind::Misdelivery(flaws), message));
         }
         if counts.calls_overdue > 0 {
             let message =
                 format!("calls of `{label}` that went on after their timeout: {}", counts.calls_overdue);
-            session.find(finding(Outcome::Fail, "always on: every wait ends", message));
+            let subject = Subject::always_on("every wait ends");
+            session.find(Finding::failure(subject, Kind::OverdueCalls, message));
         }
     }
     let views: Views = session.cluster.views().collect();
@@ -190,7 +202,8 @@ pub(crate) fn judge_always(session: &Session) {
                 "`{label}` misses {} messages, but no connection was lost, no node ended, and no drop was counted",
                 counts.gaps
             );
-            session.find(finding(Outcome::Fail, "always on: a loss is counted", message));
+            let subject = Subject::always_on("a loss is counted");
+            session.find(Finding::failure(subject, Kind::UncountedLoss, message));
         }
     }
     if session.has_findings() {
@@ -198,7 +211,7 @@ pub(crate) fn judge_always(session: &Session) {
     }
     if session.faults.by_hand.load(Relaxed) {
         let message = "the run was changed at the prompt, so the result is not that of the file";
-        session.find(finding(Outcome::Invalid, "by hand", message));
+        session.find(Finding::new(Outcome::Invalid, Subject::ByHand, message));
         return;
     }
     reach::judge(session);

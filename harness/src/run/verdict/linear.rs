@@ -5,23 +5,25 @@
 use std::collections::BTreeSet;
 
 use regatta_linear::{Undecided, Verdict};
-use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::document::Finding;
+use regatta_scenario::document::finding::Kind;
 use regatta_scenario::model::Rule;
 
+use super::grounds::{failure, no_verdict};
 use super::judge::KeptHistory;
-use crate::run::session::{Session, finding};
+use crate::run::session::Session;
 
 /// What a checker says about the operations of its clients.
 pub(super) enum Judged {
     Accepted,
     /// It could not have refused them, for this reason.
     NoEvidence(String),
-    Refused(Finding),
+    Refused(Box<Finding>),
 }
 
 /// Reads the verdict of the checker `name`. A violation leaves its picture, and its full text if the finding has only a part.
 pub(super) fn check(session: &Session, name: &str, verdict: Result<Verdict, String>) -> Judged {
-    let (outcome, message, values) = match verdict {
+    let (found, values) = match verdict {
         Ok(Verdict::Linearizable) => return Judged::Accepted,
         Ok(Verdict::Violation(violation)) => {
             keep(session, "timeline", name, "svg", violation.timeline());
@@ -30,15 +32,17 @@ pub(super) fn check(session: &Session, name: &str, verdict: Result<Verdict, Stri
             if full != text {
                 text += &format!("\n{} lists them", keep(session, "violation", name, "txt", full + "\n"));
             }
-            (Outcome::Fail, format!("the history violates `{name}`"), text)
+            (failure(Kind::Violation(text.clone()), format!("the history violates `{name}`")), text)
         }
         Ok(Verdict::Unknown(Undecided::NoEvidence(why))) => return Judged::NoEvidence(why),
         Ok(Verdict::Unknown(why)) => {
-            (Outcome::Invalid, format!("`{name}` cannot judge the history"), why.to_string())
+            (no_verdict(format!("`{name}` cannot judge the history")), why.to_string())
         }
-        Err(why) => (Outcome::Fail, format!("a client of `{name}` went wrong"), why),
+        Err(why) => {
+            (failure(Kind::WrongClient(name.to_owned()), format!("a client of `{name}` went wrong")), why)
+        }
     };
-    Judged::Refused(Finding { values: Some(values), ..finding(outcome, "", message) })
+    Judged::Refused(Box::new(Finding { values: Some(values), ..found }))
 }
 
 /// Keeps the operations of each such checker that the scenario names, in Jepsen's format.

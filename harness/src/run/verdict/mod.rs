@@ -27,17 +27,15 @@ mod undone;
 pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
-pub(crate) use bodies::{BODY_OF, body_checks, judged_bodies};
+pub(crate) use bodies::{body_checks, judged_bodies};
 pub(crate) use checks::judge_expectations;
-pub(crate) use ended::{DURING_PANIC, SIMULATION_ENDED, judge_ended};
+pub(crate) use ended::judge_ended;
 pub(crate) use further::judge_further;
-pub(crate) use grounds::USUAL_UNDER_FAULTS;
 pub(crate) use judge::{
-    EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
+    collect_history, failed_service, is_judged, judge_always, judge_exits, judge_violations,
 };
-pub(crate) use recovery::HALF_RECOVERED;
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
-pub(crate) use restarts::{MAY_LOOP, RESTARTED, time_to_recover};
+pub(crate) use restarts::time_to_recover;
 pub(crate) use skipped::{Skip, finding_about};
 pub(crate) use undone::Undone;

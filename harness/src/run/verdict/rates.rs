@@ -2,10 +2,11 @@
 
 use regatta_node::world::conditions;
 use regatta_scenario::condition::Condition;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Tolerance;
 
-use crate::run::session::{Session, finding};
+use crate::run::session::Session;
 
 /// A search with `in_flight` and a curve have the rate 0 if no step has met the goal. That makes the run invalid, unless the
 /// file judges rates itself. A search over rates has no figures in that case, and needs no check here.
@@ -20,7 +21,7 @@ pub(super) fn judge(session: &Session) {
             } else {
                 "no number in flight held the goal; add a lower number, or relax the `goal`"
             };
-            let found = finding(Outcome::Invalid, format!("load `{}`", load.id), message);
+            let found = Finding::new(Outcome::Invalid, Subject::Load { id: Some(load.id.clone()) }, message);
             session.find(Finding { line: Some(load.line), ..found });
         }
     }

@@ -2,10 +2,11 @@
 
 use regatta_scenario::World;
 use regatta_scenario::condition::Condition;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{Action, FaultKind, Tolerance};
 
-use crate::run::session::{FaultOrigin, Session, finding};
+use crate::run::session::{FaultOrigin, Session};
 
 /// The fields of conditions that tell what the cluster has noticed.
 const OF_THE_CLUSTER: [&str; 9] = [
@@ -56,7 +57,10 @@ pub(super) fn judge(session: &Session) {
                 FaultOrigin::Nemesis(_) | FaultOrigin::Manual => None,
             };
             let message = format!("{} has not reached the service: {why}", record.describe());
-            session.find(Finding { line, ..finding(Outcome::Invalid, "fault", message) });
+            session.find(Finding {
+                line,
+                ..Finding::new(Outcome::Invalid, Subject::Fault { name: None }, message)
+            });
         }
         Some(record) => {
             session.note(format!("{} has met only the cluster's packets: {why}", record.describe()));

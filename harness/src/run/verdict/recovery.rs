@@ -9,20 +9,19 @@ use std::time::Duration;
 use regatta_node::history::{End, Operation, Shows};
 
 use super::clients::Clients;
+use crate::run::session::{Remark, RemarkKind};
 
-/// What such a warning begins with.
-pub(crate) const HALF_RECOVERED: &str = "the service may have recovered only in part";
 /// Fewer attempts in a row may fail by chance while a service recovers key by key.
 const ATTEMPTS_MIN: usize = 5;
 /// The kinds that the built-in models refuse in some states.
 const REFUSABLE: [&str; 2] = ["cas", "dequeue"];
 
-/// A sentence for each kind that was once answered, and only fails after the time of the `faults`.
-pub(super) fn lost_kinds(clients: &Clients<'_>, faults: &Range<Duration>) -> Vec<String> {
+/// A warning for each kind that was once answered, and only fails after the time of the `faults`.
+pub(super) fn lost_kinds(clients: &Clients<'_>, faults: &Range<Duration>) -> Vec<Remark> {
     let is_answered = |it: &&Operation| it.end == End::Answered || it.shows > Shows::Nothing;
     let is_late = |it: &&Operation| Duration::from_nanos(it.begun_ns) >= faults.end;
 
-    let mut sentences = Vec::new();
+    let mut warnings = Vec::new();
     for checker in clients.checkers() {
         let answers = || clients.operations(checker).filter(is_answered);
         // Until its first answer, the service may simply be starting.
@@ -42,11 +41,12 @@ pub(super) fn lost_kinds(clients: &Clients<'_>, faults: &Range<Duration>) -> Vec
             };
             let attempts = all().filter(|it| it.begun_ns >= back_ns).filter(has_failed).count();
             if attempts >= ATTEMPTS_MIN {
-                sentences.push(format!(
-                    "{HALF_RECOVERED}: after the last fault, no `{kind}` of `{checker}` was answered in {attempts} attempts"
-                ));
+                warnings.push(RemarkKind::HalfRecovered.saying(format!(
+                    "the service may have recovered only in part: after the last fault, no `{kind}` of `{checker}` was \
+                     answered in {attempts} attempts"
+                )));
             }
         }
     }
-    sentences
+    warnings
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_scenario::document::evidence::Evidence;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{
     Detection, Figures, Finding, Machine, Outcome, ProcessExit, ProcessWait, Timeline,
 };
@@ -14,7 +15,7 @@ use regatta_scenario::{Scenario, World};
 
 use super::artifacts::Artifacts;
 use super::grounds;
-use crate::run::session::finding;
+use crate::run::session::Remark;
 use crate::world::{HostClock, KeptNode, PreviousBuild};
 
 /// The command with the built-in behaviours.
@@ -84,9 +85,9 @@ pub struct RunReport {
     /// What the run has examined and reached, if it came as far as its checks.
     pub(crate) evidence: Option<Evidence>,
     /// What the file asks for and the run has not tested.
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Remark>,
     /// What limits the worth of a run that passes.
-    pub(crate) notes: Vec<String>,
+    pub(crate) notes: Vec<Remark>,
     /// In `sim`: what the service has used that cannot repeat, each as a sentence.
     pub(crate) escapes: Vec<String>,
     /// What explains a run that did not pass.
@@ -157,8 +158,8 @@ impl RunReport {
 
     /// What the file asks for and the run has not tested, such as a fault that no operation met. Each is a sentence.
     #[must_use]
-    pub fn warnings(&self) -> &[String] {
-        &self.warnings
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.iter().map(|warning| warning.text.clone()).collect()
     }
 
     /// The hosts that [`DockerOptions::hosts`](crate::world::DockerOptions::hosts) names, with their clocks. One on which no
@@ -198,9 +199,14 @@ impl RunReport {
     }
 
     /// Adds a finding.
-    pub(crate) fn add(&mut self, outcome: Outcome, what: &str, message: String) {
-        self.findings.push(finding(outcome, what, message));
+    pub(crate) fn add(&mut self, outcome: Outcome, subject: Subject, message: String) {
+        self.findings.push(Finding::new(outcome, subject, message));
         self.judge();
+    }
+
+    /// Adds notes of no particular kind.
+    pub(crate) fn add_notes(&mut self, notes: impl IntoIterator<Item = String>) {
+        self.notes.extend(notes.into_iter().map(Remark::from));
     }
 
     /// Sets the outcome from the findings and the evidence.
@@ -209,7 +215,7 @@ impl RunReport {
             Some(outcome) => self.outcome = outcome,
             None => {
                 let message = "the run has neither a finding nor the evidence for a pass";
-                self.add(Outcome::Internal, "harness", message.to_owned());
+                self.add(Outcome::Internal, Subject::Harness, message.to_owned());
             }
         }
     }

@@ -7,25 +7,21 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use regatta_node::history::{Event, EventKind};
+use regatta_node::history::{Event, EventKind, ServiceFailure};
 use regatta_node::world::Restarting;
-use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::document::Finding;
 use regatta_text::{name_text, plural};
 
-use super::judge::EXITED;
-use crate::run::session::{Session, finding};
+use super::judge::of_failure;
+use crate::run::session::{RemarkKind, Session};
 
-/// What the note about a program's restarts begins with.
-pub(crate) const RESTARTED: &str = "a program has needed";
-/// What the warning about an undecided loop says of its program.
-pub(crate) const MAY_LOOP: &str = "may crash in a loop";
 /// A program that has run for so long has recovered. This is the default of systemd's `StartLimitIntervalSec`.
 const RECOVERED_AFTER: Duration = Duration::from_secs(10);
 
 /// One start of a program that has led to a restart.
 struct Life {
     time: Range<Duration>,
-    end: String,
+    end: ServiceFailure,
 }
 
 /// The first program that has ended too often in a row.
@@ -38,13 +34,12 @@ pub(super) fn crash_loop(session: &Session) -> Option<Finding> {
         Some((beyond_limit(lives.get(&process.label)?, &faults, limit)?, &process.on, limit))
     });
     let (Life { time, end }, node, limit) = loops.min_by_key(|(life, ..)| life.time.end)?;
-    let values = format!(
-        "on `{node}`, {:.3} s into the run: {end}\n\
-         in this run, it has ended {} times in a row without a fault; `restart_limit` allows {limit}",
-        time.end.as_secs_f64(),
+    let mut found = of_failure(node, time.end, end.clone(), "a service crashes in a loop");
+    found.add_context(&format!(
+        "in this run, it has ended {} times in a row without a fault; `restart_limit` allows {limit}",
         limit + 1
-    );
-    Some(Finding { values: Some(values), ..finding(Outcome::Fail, EXITED, "a service crashes in a loop") })
+    ));
+    Some(found)
 }
 
 /// How long it takes until each restarted program has recovered, unless a program ends again.
@@ -55,19 +50,21 @@ pub(crate) fn time_to_recover(session: &Session) -> Duration {
 /// Says how often each program was restarted, because a restart can hide a bug.
 pub(super) fn note_restarts(session: &Session) {
     for (label, lives) in lives(session) {
-        let last = lives.last().and_then(|life| life.end.lines().next()).unwrap_or_default();
+        let end = lives.last().map(|life| life.end.to_string()).unwrap_or_default();
+        let last = end.lines().next().unwrap_or_default();
         let count = plural(lives.len(), "restart");
-        session.note(format!("{RESTARTED} {count}: `{}`; the last time, {last}", name_text(&label)));
+        let text = format!("a program has needed {count}: `{}`; the last time, {last}", name_text(&label));
+        session.note(RemarkKind::Restarted.saying(text));
 
         let last_two = &lives[lives.len().saturating_sub(2)..];
         if beyond_limit(last_two, &times_of_faults(session), 1).is_some()
             && !time_left(session, &label, &lives).is_zero()
             && !session.has_findings()
         {
-            session.warn(format!(
-                "`{}` {MAY_LOOP}, but the run has ended too early to tell; give it more time with `calm`",
+            session.warn(RemarkKind::MayLoop.saying(format!(
+                "`{}` may crash in a loop, but the run has ended too early to tell; give it more time with `calm`",
                 name_text(&label)
-            ));
+            )));
         }
     }
 }
@@ -130,7 +127,8 @@ mod tests {
             (&[0..1, 2..3, 6..7], Some(4..5), None),
             (&[0..1, 2..3, 4..5, 6..7, 8..9], Some(0..2), Some(9)),
         ] {
-            let all = Vec::from_iter(lives.iter().map(|it| Life { time: seconds(it), end: String::new() }));
+            let life = |it| Life { time: seconds(it), end: ServiceFailure::Error(String::new()) };
+            let all = Vec::from_iter(lives.iter().map(life));
             let found = beyond_limit(&all, fault.as_ref().map(seconds).as_slice(), 2);
             assert_eq!(found.map(|life| life.time.end.as_secs()), found_at, "{lives:?}");
         }

@@ -21,6 +21,5 @@ impl RunReport {
 
 /// The first finding about the expectation with this id.
 pub(crate) fn finding_about<'a>(report: &'a RunReport, id: &str) -> Option<&'a Finding> {
-    let what = format!("expectation `{id}`");
-    report.findings.iter().find(|finding| finding.what == what)
+    report.findings.iter().find(|finding| finding.subject.expectation() == Some(id))
 }

@@ -7,16 +7,17 @@ use std::time::Duration;
 use regatta_node::history::{ClientLog, End, Shows};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::evidence::FaultEvidence;
+use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome, Stretch};
 use regatta_scenario::model::{self, Action, Address, FaultKind, NodeFault};
 use regatta_text::{name_text, plural};
 
 use super::RunReport;
 use super::clients::Clients;
-use super::grounds::{Gap, MISSED, has_added_faults, listed};
+use super::grounds::{Gap, has_added_faults, listed};
 use super::losses::unseen_loss;
 use super::timeline::{is_shown, timeline};
-use crate::run::session::{FaultOrigin, Session, StepState, finding};
+use crate::run::session::{FaultOrigin, RemarkKind, Session, StepState};
 use crate::world::runs_programs;
 
 /// The faults that the evidence lists. Each has a count for each client.
@@ -183,17 +184,17 @@ impl<'a> Strikes<'a> {
             if let Some(first) = hits.first() {
                 let blind = last_reads.iter().filter(|(_, last)| *last <= first.begun);
                 let blind = blind.map(|(what, _)| format!("no {what} was answered once {placed} had begun"));
-                gaps.extend(self.unmet(&hits, &placed, &loads).into_iter().chain(blind).map(Gap::Warning));
+                gaps.extend(self.unmet(&hits, &placed, &loads).into_iter().chain(blind).map(Gap::warning));
             } else if let Some(empty) = listed(empty.into_iter()) {
-                gaps.push(Gap::Warning(format!("{placed} did nothing: no process or load runs on {empty}")));
+                gaps.push(Gap::warning(format!("{placed} did nothing: no process or load runs on {empty}")));
             } else if line.is_some() {
                 gaps.push(idle(&fault, line));
             } else if effective.contains(&origin) && !failed_commands.contains(name) {
-                gaps.push(Gap::Warning(format!("{placed} did nothing: it never struck, or nothing met it")));
+                gaps.push(Gap::warning(format!("{placed} did nothing: it never struck, or nothing met it")));
             }
         }
 
-        gaps.extend(effective.iter().filter_map(|it| self.unstruck(*it)).map(Gap::Warning));
+        gaps.extend(effective.iter().filter_map(|it| self.unstruck(*it)).map(Gap::warning));
         let crashes = self.all.iter().filter(|it| it.is_crash && it.has_reached());
         let crashes: Vec<Duration> = crashes.map(|it| it.begun).collect();
         gaps.extend(
@@ -201,16 +202,14 @@ impl<'a> Strikes<'a> {
                 .checkers()
                 .into_iter()
                 .filter_map(|it| unseen_loss(self.clients, it, &crashes))
-                .map(Gap::Warning),
+                .map(Gap::warning),
         );
         let nemeses = (0..scenario.nemeses.len()).map(FaultOrigin::Nemesis);
         gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
         gaps.extend(self.session.faults.misses().into_iter().map(|(name, (count, why))| {
-            Gap::Warning(format!(
-                "the fault `{}` {MISSED} in {}: {why}",
-                name_text(&name),
-                plural(count, "strike")
-            ))
+            let strikes = plural(count, "strike");
+            let text = format!("the fault `{}` missed its aim in {strikes}: {why}", name_text(&name));
+            Gap::Warning(RemarkKind::MissedAim.saying(text))
         }));
         // Other OS processes do not report their fault points.
         if scenario.fault_points > 0.0 && runs_programs(*world) {
@@ -218,7 +217,7 @@ impl<'a> Strikes<'a> {
                 "the world `{world}` does not count fault points, so none may have fired; `sim` counts them"
             ));
         } else if scenario.fault_points > 0.0 && shared.instruments.fired().is_empty() {
-            gaps.push(Gap::Warning("`fault_points` did nothing: no fault point has fired".to_owned()));
+            gaps.push(Gap::warning("`fault_points` did nothing: no fault point has fired".to_owned()));
         }
         gaps
     }
@@ -320,13 +319,13 @@ fn is_empty(scenario: &Scenario, node: &str) -> bool {
 
 fn idle(what: &str, line: Option<usize>) -> Gap {
     let message = format!("{what} did nothing: no packet or node met it");
-    Gap::IdleFault(Finding { line, ..finding(Outcome::Invalid, "fault", message) })
+    Gap::IdleFault(Finding { line, ..Finding::new(Outcome::Invalid, Subject::Fault { name: None }, message) })
 }
 
 fn never_succeeded(name: &str) -> Gap {
     let message =
         format!("the fault `{}` did nothing: its command has succeeded in no strike", name_text(name));
-    Gap::IdleFault(finding(Outcome::Invalid, "fault", message))
+    Gap::IdleFault(Finding::new(Outcome::Invalid, Subject::Fault { name: None }, message))
 }
 
 fn faults(session: &Session) -> Vec<Strike> {

@@ -94,6 +94,11 @@ impl Sim {
         self.system.escaped().causes()
     }
 
+    /// The sentence among the [`escapes`](Self::escapes) about real threads, if the service has started any.
+    pub fn real_threads(&self) -> Option<String> {
+        self.system.escaped().cause(&regatta_os::system::Escape::Thread)
+    }
+
     /// What limits the worth of the run, each as a sentence.
     pub fn notes(&self) -> Vec<String> {
         let remarks = self.system.with_sockets(|sockets| sockets.stack.remarks.notes(&sockets.stack.hosts));

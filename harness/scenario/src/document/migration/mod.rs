@@ -41,6 +41,10 @@ pub(super) fn migrate(name: &str, version: u64, document: &mut Value, file: Opti
         // The other formats have only gained optional fields.
         _ => {}
     }
+
+    if name == "regatta.failure" && version < 6 {
+        run::twice(document);
+    }
 }
 
 fn is_first_shape(document: &Earlier<'_>) -> bool {

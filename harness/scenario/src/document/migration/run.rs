@@ -1,6 +1,6 @@
 //! Runs, the manifests of failed runs, and the figures of their loads.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Earlier;
 use crate::document::lost::{self, Figure};
@@ -20,6 +20,17 @@ pub(super) fn failure(manifest: &mut Earlier<'_>) {
         manifest.rename(&format!("/{field}"), &format!("/run/{field}"));
     }
     manifest.each("/run/figures", figures);
+}
+
+/// Up to version 5, only the words of a finding say that the run has not repeated.
+pub(super) fn twice(manifest: &mut Earlier<'_>) {
+    let has_differed = |finding: &Value| {
+        let message = finding["message"].as_str().unwrap_or_default();
+        finding["what"] == "digest" || message.starts_with("the programs do not repeat with the same seed")
+    };
+    if manifest.get("/run/findings").as_array().is_some_and(|all| all.iter().any(has_differed)) {
+        manifest.set("/twice", true);
+    }
 }
 
 /// Counts the lost requests of a load or of a step in its response times.
@@ -101,7 +112,6 @@ mod tests {
     use std::time::Duration;
 
     use hdrhistogram::Histogram;
-    use serde_json::Value;
 
     use super::*;
     use crate::document::{FORMAT, write_log};

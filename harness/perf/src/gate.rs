@@ -56,7 +56,7 @@ pub struct GateResult {
 }
 
 impl Document for GateResult {
-    const SCHEMA: &'static str = "regatta.gate/4";
+    const SCHEMA: &'static str = "regatta.gate/5";
 }
 
 /// What to compare.

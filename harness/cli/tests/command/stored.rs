@@ -165,7 +165,11 @@ fn assert_keeps_every_field(stored: &Value, now: &Value) {
 fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
     for (stored, now) in documents(&project("9403cfb")) {
         let schema = stored["schema"].as_str().expect("a schema");
-        let today = if schema.contains("self-test") { "/3" } else { "/4" };
+        let today = match schema {
+            "regatta.self-test/1" => "/3",
+            "regatta.bench/1" => "/4",
+            _ => "/5",
+        };
         assert_eq!(now["schema"], schema.replace("/1", today));
         assert_keeps_every_field(&stored, &now);
     }
@@ -345,7 +349,7 @@ fn the_report_of_a_stored_run_is_that_of_its_format() {
 
         project.write("results/runs/gate/manifest.json", r#"{"schema":"regatta.gate/9"}"#);
         let refusal = report("gate").expect_err("a later version").to_string();
-        assert!(refusal.contains("reads up to `regatta.gate/4`"), "{refusal}");
+        assert!(refusal.contains("reads up to `regatta.gate/5`"), "{refusal}");
     }
 }
 

@@ -9,7 +9,7 @@ use super::format::Format;
 use super::{Deselected, Finding, Machine, WrongFile, revision};
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.explore/4";
+pub const SCHEMA: &str = "regatta.explore/5";
 
 /// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty. So are
 /// the `faults` and `fault_points` of versions 1 and 2, and what version 4 has added: known bugs, tolerated steps, the
@@ -21,7 +21,7 @@ pub const FORMAT: Format = Format::new(SCHEMA);
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Exploration {
-    /// The format and its version: `regatta.explore/4`.
+    /// The format and its version: `regatta.explore/5`.
     pub schema: String,
     /// The commit of the working tree, followed by `-dirty` if files differ from it.
     pub revision: String,

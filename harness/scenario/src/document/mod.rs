@@ -50,7 +50,7 @@ use format::Format;
 use crate::vocabulary::Vocabulary;
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.run/4";
+pub const SCHEMA: &str = "regatta.run/5";
 
 /// Reads a [`RunDocument`] of this version or an earlier one.
 pub const FORMAT: Format = Format::new(SCHEMA);

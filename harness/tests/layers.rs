@@ -24,7 +24,7 @@ fn the_modules_of_a_crate_form_no_cycle() {
 fn no_model_uses_the_redefined_functions() {
     let imports = imports("os/src");
     for model in ["files", "sockets", "threads"] {
-        assert!(imports["system"].contains(model) && !imports[model].contains("system"), "{imports:#?}");
+        assert!(imports["linked"].contains(model) && !imports[model].contains("linked"), "{imports:#?}");
     }
 }
 

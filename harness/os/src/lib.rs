@@ -4,8 +4,8 @@
 //!
 //! | Layer | Modules | Job |
 //! |---|---|---|
-//! | the front end for linked services | [`system`] | defines functions of the C library again, and turns their calls into calls of the models |
-//! | the front end for programs | [`programs`] | traces unmodified programs, and does the same with their system calls |
+//! | the front end for linked services | [`linked`] | defines functions of the C library again, and turns their calls into calls of the models |
+//! | the front end for programs | [`traced`] | traces unmodified programs, and does the same with their system calls |
 //! | the models | [`sockets`], [`threads`], [`files`] | decide what each call does |
 //! | the real machine | [`platform`], [`allocation`], [`mounts`] | processes, memory and signals of the program itself, and the folders of nodes |
 //!
@@ -17,21 +17,21 @@ pub mod allocation;
     expect(dead_code, unused_imports, reason = "only both front ends together call all of it")
 )]
 pub mod files;
+pub mod linked;
 pub mod mounts;
 pub mod platform;
-pub mod programs;
 #[cfg_attr(not(traces_programs), expect(dead_code, reason = "only both front ends together call all of it"))]
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),
     expect(unused_imports, reason = "only the functions of glibc call all of it")
 )]
 pub mod sockets;
-pub mod system;
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),
     expect(dead_code, reason = "only the functions of glibc call all of it")
 )]
 pub mod threads;
+pub mod traced;
 
 /// The place of a node among all nodes of a run.
 pub type NodeIndex = usize;

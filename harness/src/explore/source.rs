@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use regatta_node::behaviour::Generator;
 use regatta_node::history::NO_PANIC;
-use regatta_os::system;
+use regatta_os::linked;
 use regatta_scenario::model::{DiskFault, Fault, FaultFamily, FaultKind, NodeFault, Rule, Tolerance};
 use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
@@ -67,7 +67,7 @@ impl Source {
     pub(crate) fn file(scenario: Scenario, families: &[FaultFamily]) -> Self {
         let name = scenario.full_title();
         // Where such a run would be unsupported, only a flag asks for it, and gets that verdict.
-        let has_disks = system::HAS_SOCKETS && scenario.searched_in() == World::Sim;
+        let has_disks = linked::HAS_SOCKETS && scenario.searched_in() == World::Sim;
         let is_asked_for = |family: &FaultFamily| families.contains(family);
         let wants_all = is_asked_for(&FaultFamily::All);
         let has_commands = FaultFamily::Command.is_among(families) && !scenario.command_faults.is_empty();

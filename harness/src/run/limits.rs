@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use regatta_node::world::Sim;
-use regatta_os::system::blocking_call;
+use regatta_os::linked::blocking_call;
 use regatta_os::threads::{Limit, Threads};
 use regatta_scenario::document::finding::{self, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};

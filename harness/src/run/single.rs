@@ -13,7 +13,7 @@ use regatta_node::world::{
     RunSettings, SetUps, Sim, SimBackend, SimClock, SimPrograms, ViewParts,
 };
 use regatta_os::files::Files;
-use regatta_os::{platform, system};
+use regatta_os::{linked, platform};
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
@@ -250,7 +250,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             }
             if shared.folders.files().is_some_and(|files| files.are_followed) && !scenario.has_only_commands()
             {
-                system::follow_raw_calls();
+                linked::follow_raw_calls();
             }
             regatta_os::allocation::count_only_this_thread();
             context.observer().adopt_thread();
@@ -295,7 +295,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
                 report.add_notes(files.likely_causes());
             }
             limits::judge(&sim, report);
-            if !system::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
+            if !linked::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
                 report.findings.clear();
                 report.add(Outcome::Unsupported, Subject::World, world::NO_SOCKETS.to_owned());
             }

@@ -1,7 +1,7 @@
 //! What each world supports.
 
 use regatta_node::behaviour::Behaviours;
-use regatta_os::{platform, system};
+use regatta_os::{linked, platform};
 use regatta_scenario::model::{DiskFault, Load, LoadModel, Process, RequestClient, Tcp};
 use regatta_scenario::{Capability, Scenario, Words, World};
 
@@ -9,7 +9,7 @@ use regatta_scenario::{Capability, Scenario, Words, World};
 #[must_use]
 pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     let is_missing = |need: &Capability| {
-        !supports(scenario, world, *need) || needs_simulated_disk(*need) && !system::HAS_SOCKETS
+        !supports(scenario, world, *need) || needs_simulated_disk(*need) && !linked::HAS_SOCKETS
     };
     let missing = scenario.needs.iter().copied().filter(is_missing);
     missing.map(|need| reason(need, world)).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
@@ -51,7 +51,7 @@ pub(crate) fn lacks_sockets(scenario: &Scenario, world: World, behaviours: &Beha
     let mut requests = scenario.loads.iter().filter_map(|load| load.round.requests());
     let has_http = requests.any(|requests| matches!(requests.client, RequestClient::Http(_)));
     let has_threads = scenario.nodes.iter().any(|node| node.threads);
-    (has_service || has_http || has_threads) && world == World::Sim && !system::HAS_SOCKETS
+    (has_service || has_http || has_threads) && world == World::Sim && !linked::HAS_SOCKETS
 }
 
 /// Why a service that is a plain function cannot run, if it cannot.

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use regatta::actor::AbnormalExit;
 use regatta::{ExitReason, Pid};
-use regatta_os::system::start::{has_crashed, is_killed};
+use regatta_os::linked::start::{has_crashed, is_killed};
 use regatta_scenario::secrets::cut;
 
 use super::setup::HARNESS_LABEL;

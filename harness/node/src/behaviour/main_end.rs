@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use regatta_os::system::family::{self, Family};
+use regatta_os::linked::family::{self, Family};
 
 use super::setup::Setup;
 

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::thread;
 
-use regatta_os::system::threads;
+use regatta_os::linked::threads;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::Either;
 use parking_lot::Mutex;
-use regatta_os::system::{SocketUse, threads};
+use regatta_os::linked::{SocketUse, threads};
 
 use super::behaviours::Behaviours;
 use super::inbox::Inbox;

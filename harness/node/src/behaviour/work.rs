@@ -44,6 +44,6 @@ fn turns_per_ns() -> f64 {
             burn(MEASURED_TURNS);
             MEASURED_TURNS as f64 / begun.elapsed().as_nanos().max(1) as f64
         };
-        regatta_os::system::real(|| (0..MEASUREMENTS).map(measure).fold(0.01, f64::max))
+        regatta_os::linked::real(|| (0..MEASUREMENTS).map(measure).fold(0.01, f64::max))
     })
 }

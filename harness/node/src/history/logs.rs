@@ -243,7 +243,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        if regatta_os::system::start::has_crashed() {
+        if regatta_os::linked::start::has_crashed() {
             return Ok(());
         }
         let level = event.metadata().level();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use regatta::{Clock, Pid, SystemClock};
 use regatta_os::files::without_temporary_names;
-use regatta_os::system::start::has_crashed;
+use regatta_os::linked::start::has_crashed;
 use regatta_scenario::fnv;
 
 use super::archive::Archive;

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use regatta_os::allocation::uncounted;
-use regatta_os::system;
+use regatta_os::linked;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{Id, JoinHandle, try_id};
 
@@ -49,7 +49,7 @@ impl Spawners {
         SPAWNERS.set(Some(self.clone()));
     }
 
-    /// Notes the spawner of the latest task. The caller must use the [real](system::real) system, because this spawns too.
+    /// Notes the spawner of the latest task. The caller must use the [real](linked::real) system, because this spawns too.
     pub(crate) fn note(spawner: Spawner) {
         let Some(spawners) = Self::of_thread() else { return };
         uncounted(|| {
@@ -65,10 +65,10 @@ impl Spawners {
     pub(crate) fn spawn_outside<T: Send + 'static>(
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        system::real(|| {
+        linked::real(|| {
             let outside = Self::of_thread().and_then(|spawners| spawners.outside.lock().clone());
             let task = outside.unwrap_or_else(Handle::current).spawn(task);
-            if !system::HAS_SOCKETS {
+            if !linked::HAS_SOCKETS {
                 Self::note(None);
             }
             task
@@ -77,7 +77,7 @@ impl Spawners {
 
     /// The spawner of the task that this thread runs, if it runs a known one.
     pub(super) fn of_current_task() -> Option<Spawner> {
-        if system::HAS_SOCKETS {
+        if linked::HAS_SOCKETS {
             return None;
         }
         let task = try_id()?;

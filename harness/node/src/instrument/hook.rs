@@ -12,7 +12,7 @@ use std::{ptr, thread};
 
 use parking_lot::ReentrantMutex;
 use regatta_os::allocation::uncounted;
-use regatta_os::system;
+use regatta_os::linked;
 
 use super::panics;
 
@@ -49,7 +49,7 @@ fn wrap_current() -> bool {
     let address = |hook: &Hook| ptr::from_ref(&**hook).addr();
     uncounted(|| {
         // This keeps a simulated thread from being preempted while no hook is set.
-        system::real(|| {
+        linked::real(|| {
             let last_set = LAST_SET.lock();
             let current = panic::take_hook();
             if last_set.get() == Some(address(&current)) {
@@ -86,7 +86,7 @@ impl Wrapper {
                 (self.inner)(info);
             } else if panics::is_printed() {
                 // Whether this prints a backtrace depends on the host, so it is no part of the run.
-                uncounted(|| system::real(|| (self.inner)(info)));
+                uncounted(|| linked::real(|| (self.inner)(info)));
             }
         }
         IS_NOTICED.set(was_noticed);

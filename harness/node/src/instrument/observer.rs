@@ -11,8 +11,8 @@ use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta::instrument::entities::{Note, What};
 use regatta::instrument::{Observer, Site, set_observer};
-use regatta_os::system::start::has_crashed;
-use regatta_os::system::{SocketUse, threads};
+use regatta_os::linked::start::has_crashed;
+use regatta_os::linked::{SocketUse, threads};
 use regatta_scenario::random::Random;
 use regatta_scenario::secrets::cut;
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
-use regatta_os::system;
+use regatta_os::linked;
 use regatta_scenario::secrets::cut;
 
 use crate::history::{Event, EventKind, Recorder, current_node};
@@ -59,10 +59,10 @@ pub(crate) fn adopt_process(recorder: Arc<Recorder>, node: Arc<str>) {
 
 /// Records a panic of this thread. Returns whether it would have happened on a real machine.
 pub(super) fn notice(info: &PanicHookInfo<'_>) -> bool {
-    if system::start::has_crashed() {
+    if linked::start::has_crashed() {
         return false;
     }
-    if system::start::is_killed() {
+    if linked::start::is_killed() {
         let message = info.payload_as_str().unwrap_or_default();
         tracing::info!(panic = message, "a destructor has panicked, which a real crash would not have run");
         return false;
@@ -106,7 +106,7 @@ pub fn are_panics_quiet() -> bool {
 
 /// Drops what a node leaves when it ends. Unless the node was killed, the panic of a destructor counts as that of a task.
 pub(crate) fn end_on_node(node: &str, end: impl FnOnce()) {
-    if panic::catch_unwind(AssertUnwindSafe(end)).is_ok() || system::start::is_killed() {
+    if panic::catch_unwind(AssertUnwindSafe(end)).is_ok() || linked::start::is_killed() {
         return;
     }
 
@@ -134,11 +134,11 @@ fn record(recorder: &Recorder, info: &PanicHookInfo<'_>) {
         let event =
             Event { at_ns: recorder.now_ns(), kind: EventKind::TaskPanicked { node, place, message } };
         // Other runs of this program may hold the lock, and waiting for them is no part of this run.
-        system::real(|| *LATEST.lock() = Some(event));
+        linked::real(|| *LATEST.lock() = Some(event));
     });
 
     if regatta::actor::current().is_none()
-        && (tokio::task::try_id().is_some() || system::threads::is_member())
+        && (tokio::task::try_id().is_some() || linked::threads::is_member())
     {
         let Panic { place, message } = panic;
         let node = current_node().map(|node| node.to_string());

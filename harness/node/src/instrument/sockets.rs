@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::net::IpAddr;
 
-use regatta_os::system::{self, SocketUse};
+use regatta_os::linked::{self, SocketUse};
 
 use super::observer::ThreadObserver;
 use crate::history::current_node;
@@ -16,7 +16,7 @@ thread_local! {
 /// Watches the sockets of this thread from now on.
 pub(super) fn adopt_thread(observer: ThreadObserver) {
     WATCHER.set(Some(observer));
-    system::watch(system::Watcher { note, resolve, print: super::printed::log });
+    linked::watch(linked::Watcher { note, resolve, print: super::printed::log });
 }
 
 /// Opens sockets for the harness on the thread of a node.

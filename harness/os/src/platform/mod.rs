@@ -1,6 +1,6 @@
 //! What the harness does differently on Linux. `--cfg regatta_portable` selects the code of other systems there too.
 //!
-//! The world `docker` is for Linux as a whole, and `system` has the functions of each C library.
+//! The world `docker` is for Linux as a whole, and `linked` has the functions of each C library.
 
 mod files;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]

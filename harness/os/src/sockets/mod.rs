@@ -1,6 +1,6 @@
 //! A model of the sockets of Linux, for the services in a simulation. It makes no system call and reads no clock.
 //!
-//! `system` and `programs` turn the calls of a service into calls of [`Sockets`]. The simulation takes the packets and timers that follow
+//! `linked` and `traced` turn the calls of a service into calls of [`Sockets`]. The simulation takes the packets and timers that follow
 //! from them, and hands each back at its time. The model belongs to the kernel of a node, so it goes on while the node is paused.
 //!
 //! | File | Its one job |

@@ -1,6 +1,6 @@
 //! Lets the threads of simulated nodes take turns, in virtual time and in an order that follows from the seed.
 //!
-//! This is safe code that knows neither scenarios nor the C library. `system` turns each blocking call into a `Wait`, and the
+//! This is safe code that knows neither scenarios nor the C library. `linked` turns each blocking call into a `Wait`, and the
 //! simulation [runs](Threads::run) the threads whenever one is ready. `docs/ARCHITECTURE.md` has the rules of the design.
 //!
 //! | File | Its one job |

@@ -1,4 +1,4 @@
-// `network ROLE [ARGUMENT]` plays one role in the tests of `programs/tests/network.rs`.
+// `network ROLE [ARGUMENT]` plays one role in the tests of `traced/tests/network.rs`.
 
 #include <arpa/inet.h>
 #include <errno.h>

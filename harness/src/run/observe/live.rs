@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use regatta_node::fault::network::Rule;
 use regatta_node::observe::Views;
 use regatta_node::world::NodeView;
-use regatta_os::system;
+use regatta_os::linked;
 use regatta_scenario::document::live::{
     Belief, FRAME_NAMES_MAX, Frame, NodeState, PathState, RunState, Stage, Update,
 };
@@ -63,7 +63,7 @@ impl LastFrame {
 
     /// Writes the frame again with the current time and beliefs, if a simulation has long been busy.
     pub(super) fn refresh(&mut self, session: &Session) {
-        let is_due = self.resumed.is_some_and(|resumed| system::real(|| resumed.elapsed()) >= REFRESH_AFTER);
+        let is_due = self.resumed.is_some_and(|resumed| linked::real(|| resumed.elapsed()) >= REFRESH_AFTER);
         let Some(out) = session.options.live.as_ref().filter(|_| is_due) else { return };
         let running = session.cluster.nodes();
         for node in self.frame.state.nodes.iter_mut().filter(|node| !node.beliefs.is_empty()) {
@@ -82,7 +82,7 @@ impl LastFrame {
             if session.world == World::Sim {
                 // At the end of the input, it goes on without waiting.
                 let _ = io::stdin().read_line(&mut String::new());
-                self.resumed = Some(system::real(Instant::now));
+                self.resumed = Some(linked::real(Instant::now));
             }
         });
     }

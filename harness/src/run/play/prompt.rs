@@ -241,7 +241,7 @@ impl Prompt {
         let is_stopped = move || session.options.is_stopped();
         let read = move || reader.lock().read_unless(&node, Box::new(move |_| names.clone()), is_stopped);
         if self.session.world == World::Sim {
-            return regatta_os::system::real(read);
+            return regatta_os::linked::real(read);
         }
         tokio::task::spawn_blocking(read).await.ok().flatten()
     }

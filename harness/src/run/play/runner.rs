@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use regatta::Pid;
 use regatta_node::history::EventKind;
 use regatta_node::world::{Cause, NodeCommand, NodeHandle, Task};
-use regatta_os::system;
+use regatta_os::linked;
 use regatta_scenario::World;
 use regatta_scenario::document::finding::{Kind, Position, Subject};
 use regatta_scenario::document::{Finding, Outcome};
@@ -139,7 +139,7 @@ impl ScenarioRunner {
         *self.stage.lock() = Stage::Verdict;
         judge_exits(&self.session);
         // A checker may limit its own time.
-        let grounds = system::real(|| judge_expectations(&self.session, &self.monitor, until));
+        let grounds = linked::real(|| judge_expectations(&self.session, &self.monitor, until));
         judge_further(&self.session, until);
         judge_violations(&self.session);
         judge_builds(&self.session);

@@ -16,8 +16,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use regatta_os::system::start::{self, Following, Start};
-use regatta_os::system::{self, Entered, Escape};
+use regatta_os::linked::start::{self, Following, Start};
+use regatta_os::linked::{self, Entered, Escape};
 use tokio::runtime::Builder;
 
 use super::system::SimSystem;
@@ -97,13 +97,13 @@ pub(super) fn configure(
     tokio.thread_keep_alive(Duration::ZERO).max_blocking_threads(THREADS_MAX);
 
     // The only hook that tokio calls on the spawning thread.
-    tokio.thread_name_fn(move || format!("{NAME}{}", system::real(|| named.blocking.issue())));
+    tokio.thread_name_fn(move || format!("{NAME}{}", linked::real(|| named.blocking.issue())));
     tokio.on_thread_start(move || {
         let ticket = thread::current().name().and_then(|name| name.strip_prefix(NAME)?.parse().ok());
         let ticket = ticket.expect("the thread has got its name above");
         started.blocking.pass(ticket).iter().for_each(enter_for_good);
         adopt();
-        PASSED.set(Some((ticket, system::enter(started.clone()), start.as_ref().map(start::follow))));
+        PASSED.set(Some((ticket, linked::enter(started.clone()), start.as_ref().map(start::follow))));
     });
     tokio.on_thread_stop(move || {
         if let Some(ticket) = PASSED.take().map(|(ticket, ..)| ticket) {
@@ -118,7 +118,7 @@ pub(super) fn configure(
 #[inline]
 pub(super) fn run(system: &SimSystem) {
     if system.blocking.has_due.load(Relaxed) {
-        system::real(|| system.blocking.run_due(|spawner| system.note(Escape::BlockingTask, spawner)));
+        linked::real(|| system.blocking.run_due(|spawner| system.note(Escape::BlockingTask, spawner)));
     }
 }
 
@@ -127,7 +127,7 @@ pub(super) fn run(system: &SimSystem) {
 pub(super) fn hold_time(system: &SimSystem, has_work: impl Fn() -> bool) -> bool {
     let pool = &system.blocking;
     pool.has_threads.load(Relaxed)
-        && system::real(|| pool.hold_time(|| has_work() || pool.has_due.load(Relaxed)))
+        && linked::real(|| pool.hold_time(|| has_work() || pool.has_due.load(Relaxed)))
 }
 
 /// The calling thread begins to wait. A blocking task may wait for the simulation, and the simulation for a blocking task.
@@ -195,7 +195,7 @@ impl BlockingPool {
 
     /// Lets all threads pass from now on, so that the runtimes can end.
     pub(super) fn open(&self) {
-        system::real(|| self.gate().is_open = true);
+        linked::real(|| self.gate().is_open = true);
         self.changed.notify_all();
     }
 

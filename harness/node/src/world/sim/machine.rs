@@ -14,9 +14,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_os::linked;
+use regatta_os::linked::start::{self, Following, Start};
 use regatta_os::sockets::{EventLoop, LOOK_EVERY, PollerId};
-use regatta_os::system;
-use regatta_os::system::start::{self, Following, Start};
 use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime, RuntimeMetrics};
 
@@ -278,8 +278,8 @@ impl Machine {
 
         if let Some(node) = &self.start.threads {
             node.threads.end_group(node.group);
-            system::close_unix_sockets(&self.start);
-            system::release_file_locks(&self.start);
+            linked::close_unix_sockets(&self.start);
+            linked::release_file_locks(&self.start);
         }
     }
 }

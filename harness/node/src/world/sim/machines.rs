@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 use parking_lot::Mutex;
-use regatta_os::system::start::Start;
+use regatta_os::linked::start::Start;
 use regatta_scenario::random::Random;
 use tokio::runtime::Builder;
 

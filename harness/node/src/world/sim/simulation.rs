@@ -7,8 +7,8 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use regatta_os::linked::{self, start::Start};
 use regatta_os::sockets::{Output, Remark};
-use regatta_os::system::{self, start::Start};
 use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, RuntimeMetrics};
 use tokio::sync::oneshot;
@@ -60,8 +60,8 @@ impl Sim {
     pub fn new(seed: u64, capture: Option<Capture>) -> Arc<Self> {
         let system = Arc::new(SimSystem::new(seed));
         // A checker of another simulation may have called this.
-        let started = system::real(|| {
-            let _entered = system::enter(system.clone());
+        let started = linked::real(|| {
+            let _entered = linked::enter(system.clone());
             Instant::now()
         });
 
@@ -96,7 +96,7 @@ impl Sim {
 
     /// The sentence among the [`escapes`](Self::escapes) about real threads, if the service has started any.
     pub fn real_threads(&self) -> Option<String> {
-        self.system.escaped().cause(&regatta_os::system::Escape::Thread)
+        self.system.escaped().cause(&regatta_os::linked::Escape::Thread)
     }
 
     /// What limits the worth of the run, each as a sentence.
@@ -150,7 +150,7 @@ impl Sim {
         adopt: Box<dyn Fn() + Send + Sync>,
     ) -> io::Result<()> {
         let _crypto = SeededCrypto::new(self.seed);
-        let _system = system::enter(self.system.clone());
+        let _system = linked::enter(self.system.clone());
         let spawners = Spawners::new()?;
         spawners.adopt_thread();
 
@@ -179,7 +179,7 @@ impl Sim {
         builder.on_thread_unpark(move || system.set_tick(tokio::time::Instant::now().into_std() - started));
         let tokio = builder.enable_time().start_paused(true).build()?;
         spawners.set_outside(Some(tokio.handle().clone()));
-        if system::HAS_SOCKETS {
+        if linked::HAS_SOCKETS {
             *self.machines.new_builder.lock() = Some(Box::new(new_builder));
         }
         // Dropped before the runtime, which waits for its threads.
@@ -277,7 +277,7 @@ impl Sim {
     /// Lets time pass until this tick, or until an earlier timer of the harness or another thread has brought work.
     async fn wait(&self, until_ns: Option<u64>) {
         let has_work = || self.executor.is_ready() || self.executor.is_halted() || self.machines.are_woken();
-        if system::HAS_SOCKETS && blocking::hold_time(&self.system, has_work) {
+        if linked::HAS_SOCKETS && blocking::hold_time(&self.system, has_work) {
             return self.after_task();
         }
         match until_ns {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use litemap::LiteMap;
 use parking_lot::{Mutex, MutexGuard};
 use regatta::Clock;
+use regatta_os::linked::{self, Escape, Escapes, Simulated, start};
 use regatta_os::sockets::{Output, Sockets, losses};
-use regatta_os::system::{self, Escape, Escapes, Simulated, start};
 use regatta_scenario::random::Random;
 
 use super::blocking::{self, BlockingPool};
@@ -99,7 +99,7 @@ impl SimSystem {
 
     /// Acts on the sockets. The functions of the C library would wait for the same lock, so they are real meanwhile.
     pub(super) fn with_sockets<T>(&self, act: impl FnOnce(&mut Sockets) -> T) -> T {
-        system::real(|| {
+        linked::real(|| {
             let mut sockets = self.sockets();
             let result = act(&mut sockets);
             sockets.notify();
@@ -115,7 +115,7 @@ impl SimSystem {
             self.with_sockets(|_| ());
         }
         let has_output = self.has_output.load(Relaxed) && self.has_output.swap(false, Relaxed);
-        has_output.then(|| system::real(|| std::mem::take(&mut self.sockets.lock().stack.output)))
+        has_output.then(|| linked::real(|| std::mem::take(&mut self.sockets.lock().stack.output)))
     }
 
     /// Notes a way out that the code of this node has used.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta_os::system::threads::{
+use regatta_os::linked::threads::{
     Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot,
 };
-use regatta_os::system::{probe_for_spin_lock, real};
+use regatta_os::linked::{probe_for_spin_lock, real};
 use regatta_os::threads::{Preemption, Threads};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::TaskOrder;

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use regatta_os::programs::{DATA, PROJECT};
+use regatta_os::traced::{DATA, PROJECT};
 use regatta_scenario::document::Machine;
 use regatta_text::name_text;
 use rustix::process::{Resource, geteuid, getrlimit};

@@ -10,9 +10,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::Clock;
 use regatta_os::NodeIndex;
-use regatta_os::programs::{self, ChildId, DATA, Layout, MachineId, MachineSpec, PROJECT, Programs, Sink};
-use regatta_os::system::threads::runs_simulation;
+use regatta_os::linked::threads::runs_simulation;
 use regatta_os::threads::{GroupId, Threads};
+use regatta_os::traced::{self, ChildId, DATA, Layout, MachineId, MachineSpec, PROJECT, Programs, Sink};
 use rustix::process::Signal;
 use tokio::sync::watch;
 
@@ -130,7 +130,7 @@ impl Machine for SimMachine {
         let mut all_variables = variables();
         all_variables.extend(env);
         let open = watch::Sender::new(());
-        let command = programs::Command {
+        let command = traced::Command {
             arguments,
             env: all_variables.into_iter().collect(),
             stdout: Self::sink(stdout, &open, setup),
@@ -155,7 +155,7 @@ impl Machine for SimMachine {
     }
 
     fn change_durably(&self, change: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
-        regatta_os::system::real(|| self.run.files.change_durably(&self.node, change))
+        regatta_os::linked::real(|| self.run.files.change_durably(&self.node, change))
     }
 
     fn restore_set_up(&self, setup: &Setup) -> io::Result<Option<Duration>> {

@@ -1,4 +1,4 @@
-//! Joins unmodified programs to the simulation. [`regatta_os::programs`] traces them, and `program` has their life cycle.
+//! Joins unmodified programs to the simulation. [`regatta_os::traced`] traces them, and `program` has their life cycle.
 //!
 //! | File | Job |
 //! |---|---|

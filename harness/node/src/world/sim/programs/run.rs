@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use regatta_os::files::{Files, Remover};
-use regatta_os::programs::{self, Layout, Programs, Settings};
+use regatta_os::traced::{self, Layout, Programs, Settings};
 use regatta_scenario::Scenario;
 
 use super::inputs::{self, Inputs};
@@ -42,7 +42,7 @@ pub struct SimPrograms {
 impl SimPrograms {
     /// Why the commands of a scenario cannot be simulated on this host, with the remedy.
     pub fn unsupported(scenario: &Scenario) -> Option<String> {
-        let of_host = programs::support().err().map(|why| why.to_string());
+        let of_host = traced::support().err().map(|why| why.to_string());
         of_host.or_else(|| shared_paths::missing(scenario))
     }
 

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use regatta_os::programs::MACHINES;
 use regatta_os::threads::Preemption;
-use regatta_os::{platform, system};
+use regatta_os::traced::MACHINES;
+use regatta_os::{linked, platform};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{CommandLine, Piece, Process, Program, Template};
 use regatta_scenario::random::Random;
@@ -181,7 +181,7 @@ impl<'a> Candidate<'a> {
 
         async move {
             machine.boot(&setup)?;
-            let other_files = || system::real(|| Listing::of(&own_folders).ok());
+            let other_files = || linked::real(|| Listing::of(&own_folders).ok());
             let before = other_files();
             let has_sent = || sim.network.lock().has_left_a_host;
             let given_up = async {

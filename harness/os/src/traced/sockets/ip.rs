@@ -1,0 +1,214 @@
+//! Sends and receives through the model's TCP and UDP.
+
+use std::collections::BTreeMap;
+use std::ffi::c_int;
+use std::net::{IpAddr, SocketAddr};
+
+use libc::{IPPROTO_IP, IPPROTO_IPV6};
+use parking_lot::Mutex;
+use rustix::io::Errno;
+
+use super::messages::{Ancillary, read_name, write_header, write_name};
+use crate::sockets::abi::addresses::{decode, encode};
+use crate::sockets::abi::events::bits;
+use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind};
+use crate::traced::Call;
+use crate::traced::descriptors::{Descriptors, Message};
+
+pub(crate) struct IpSocket {
+    pub(crate) id: SocketId,
+    pub(super) kind: SocketKind,
+    pub(super) state: Mutex<IpState>,
+}
+
+/// What Linux keeps above the protocol.
+#[derive(Default)]
+pub(super) struct IpState {
+    /// Whether a handshake has begun whose result no `connect` has returned.
+    pub(super) is_connecting: bool,
+    /// The options without pointers that were set, by level and name. An accepted socket begins with its listener's.
+    pub(super) options: BTreeMap<(c_int, c_int), Vec<u8>>,
+    /// Whether the real socket has yet to get some of them.
+    pub(super) has_unset_options: bool,
+    /// `shutdown`, for UDP.
+    pub(super) is_read_shut: bool,
+    pub(super) is_write_shut: bool,
+    /// The start of a datagram, from calls with `MSG_MORE`, and its receiver.
+    pub(super) begun: Option<(Vec<u8>, Option<SocketAddr>)>,
+}
+
+impl IpSocket {
+    pub(crate) fn is_tcp(&self) -> bool {
+        self.kind.protocol == Protocol::Tcp
+    }
+
+    pub(crate) fn events(&self, descriptors: &Descriptors) -> u32 {
+        let mut readiness = descriptors.with_sockets(|it| it.stack.readiness(self.id));
+        let state = self.state.lock();
+        readiness.is_readable |= state.is_read_shut;
+        readiness.is_read_closed |= state.is_read_shut;
+        readiness.is_closed |= state.is_read_shut && state.is_write_shut;
+        bits(readiness)
+    }
+
+    /// Ancillary data is ignored: a node has one route to each receiver.
+    pub(crate) fn send(
+        &self,
+        call: &mut Call<'_>,
+        descriptors: &Descriptors,
+        bytes: &[u8],
+        message: &Message,
+    ) -> Result<usize, Errno> {
+        // As if `net.ipv4.tcp_fastopen` were off. UDP has no urgent data.
+        if message.has(libc::MSG_FASTOPEN | libc::MSG_OOB) {
+            return Err(Errno::OPNOTSUPP);
+        }
+        if self.is_tcp() {
+            return descriptors.with_sockets(|it| {
+                // A call that has sent some bytes returns their count, and leaves the error to the next call.
+                if *call.progress() > 0 && it.stack.readiness(self.id).has_error {
+                    return Err(Errno::CONNRESET);
+                }
+                it.stack.send(self.id, &[bytes], None)
+            });
+        }
+
+        let to = message.name.map(|name| decode(&read_name(call, name)?, self.kind.is_v6)).transpose()?;
+        let mut state = self.state.lock();
+        if state.is_write_shut {
+            return Err(Errno::PIPE);
+        }
+        let (start, to) = state.begun.take().unwrap_or((Vec::new(), to));
+        // The model refuses what is longer than any datagram.
+        if message.has(libc::MSG_MORE) && start.len() + bytes.len() <= u16::MAX.into() {
+            state.begun = Some(([&start, bytes].concat(), to));
+        } else {
+            descriptors.with_sockets(|it| it.stack.send(self.id, &[&start, bytes], to))?;
+        }
+        Ok(bytes.len())
+    }
+
+    /// Receives what is there. `blocks` tells whether the call would wait for more.
+    pub(crate) fn receive(
+        &self,
+        call: &mut Call<'_>,
+        descriptors: &Descriptors,
+        message: &Message,
+        blocks: bool,
+    ) -> Result<usize, Errno> {
+        // Only options that are not simulated put something into that queue.
+        if message.has(libc::MSG_ERRQUEUE) {
+            return Err(Errno::AGAIN);
+        }
+        let count = if self.is_tcp() {
+            self.receive_bytes(call, descriptors, message, blocks)?
+        } else {
+            match self.receive_datagram(call, descriptors, message) {
+                Err(Errno::AGAIN) if blocks && self.state.lock().is_read_shut => 0,
+                result => return result,
+            }
+        };
+
+        if let Some(place) = message.name {
+            write_name(call, place, message.name_length_at, &[])?;
+        }
+        write_header(call, message, 0, &[])?;
+        Ok(count)
+    }
+
+    fn receive_bytes(
+        &self,
+        call: &mut Call<'_>,
+        descriptors: &Descriptors,
+        message: &Message,
+        blocks: bool,
+    ) -> Result<usize, Errno> {
+        if message.has(libc::MSG_OOB) {
+            return Err(Errno::INVAL);
+        }
+        let done = *call.progress();
+        let room = message.length().saturating_sub(done);
+
+        descriptors.with_sockets(|sockets| {
+            let stack = &mut sockets.stack;
+            // A call that has some bytes returns them, and leaves an error to the next call.
+            if done > 0 && stack.readiness(self.id).has_error && stack.unread(self.id)? == 0 {
+                return Ok(0);
+            }
+            let (bytes, _) = stack.receive(self.id, room, ReceiveMode::Peek)?;
+            let peeks = message.has(libc::MSG_PEEK);
+            let lacks_bytes = blocks && message.has(libc::MSG_WAITALL) && bytes.len() < room;
+            if peeks && lacks_bytes && !stack.readiness(self.id).is_read_closed {
+                return Err(Errno::AGAIN);
+            }
+
+            // With this flag, TCP discards the bytes: see tcp(7). Those that meet a bad page stay in the socket.
+            let discards = message.has(libc::MSG_TRUNC);
+            let count =
+                if discards { bytes.len() } else { call.memory.scatter(&message.buffers, done, &bytes)? };
+            if !peeks {
+                stack.consume(self.id, count)?;
+            }
+            Ok(count)
+        })
+    }
+
+    fn receive_datagram(
+        &self,
+        call: &Call<'_>,
+        descriptors: &Descriptors,
+        message: &Message,
+    ) -> Result<usize, Errno> {
+        let mode = if message.has(libc::MSG_PEEK) { ReceiveMode::Peek } else { ReceiveMode::Take };
+        let (bytes, from) =
+            descriptors.with_sockets(|it| it.stack.receive(self.id, message.length(), mode))?;
+        let from = from.expect("a datagram has a sender");
+        let fits = bytes.len().min(message.length());
+        if call.memory.scatter(&message.buffers, 0, &bytes[..fits])? < fits {
+            return Err(Errno::FAULT);
+        }
+
+        if let Some(place) = message.name {
+            write_name(call, place, message.name_length_at, &encode(from, self.kind.is_v6))?;
+        }
+        let flags = if fits < bytes.len() { libc::MSG_TRUNC } else { 0 };
+        write_header(call, message, flags, &self.destination(descriptors, from)?)?;
+        Ok(if message.has(libc::MSG_TRUNC) { bytes.len() } else { fits })
+    }
+
+    /// The address that a datagram from this sender went to, if the program has asked for it. Servers of DNS and QUIC do.
+    fn destination(&self, descriptors: &Descriptors, from: SocketAddr) -> Result<Vec<Ancillary>, Errno> {
+        let ip = descriptors.with_sockets(|it| {
+            let bound = it.stack.local_address(self.id)?.ip();
+            Ok(if bound.is_unspecified() { it.stack.hosts.source(self.kind.host, from.ip()) } else { bound })
+        })?;
+        let state = self.state.lock();
+        let is_on =
+            |option| state.options.get(&option).is_some_and(|value| value.iter().any(|byte| *byte != 0));
+        let index = LOOPBACK_INDEX.to_ne_bytes();
+
+        let mut items = Vec::new();
+        if is_on((IPPROTO_IPV6, libc::IPV6_RECVPKTINFO)) {
+            let ip = match ip {
+                IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+                IpAddr::V6(ip) => ip,
+            };
+            items.push(Ancillary {
+                kind: (IPPROTO_IPV6, libc::IPV6_PKTINFO),
+                data: [&ip.octets()[..], &index].concat(),
+            });
+        }
+        if let IpAddr::V4(ip) = ip
+            && is_on((IPPROTO_IP, libc::IP_PKTINFO))
+        {
+            items.push(Ancillary {
+                kind: (IPPROTO_IP, libc::IP_PKTINFO),
+                data: [index, ip.octets(), ip.octets()].concat(),
+            });
+        }
+        Ok(items)
+    }
+}
+
+/// The number of the interface `lo`, in every network namespace.
+const LOOPBACK_INDEX: c_int = 1;

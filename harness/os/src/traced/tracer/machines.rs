@@ -1,0 +1,81 @@
+//! Starts and ends a machine: the namespaces of one start of a node.
+
+use std::io;
+use std::sync::Arc;
+
+use super::kernel::Machine;
+use super::{Kernel, Tracer};
+use crate::traced::host::Status;
+use crate::traced::{Argument, MachineId, MachineSpec, Puppet, bytes_of};
+
+impl Tracer {
+    pub(crate) fn boot(&mut self, spec: MachineSpec) -> io::Result<MachineId> {
+        let Self { kernel, parts } = self;
+        let mut init = kernel.launcher.start_init(&spec.name)?;
+        let id = MachineId(kernel.next_id());
+        kernel.machines.insert(id, Machine { spec: Arc::new(spec), init: None });
+
+        let booted = parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init));
+        kernel.machines.entry(id).and_modify(|machine| machine.init = Some(init));
+        booted.map(|()| id).inspect_err(|_| self.halt(id))
+    }
+
+    pub(crate) fn halt(&mut self, machine: MachineId) {
+        if !self.kernel.machines.contains_key(&machine) {
+            return;
+        }
+        for process in self.kernel.processes_of(machine) {
+            self.kernel.send(process, libc::SIGKILL);
+        }
+        self.settle();
+
+        self.parts.halt(machine);
+        if let Some(Machine { init: Some(mut init), .. }) = self.kernel.machines.remove(&machine) {
+            init.kill();
+        }
+    }
+
+    pub(crate) fn clock_has_changed(&mut self, machine: MachineId) {
+        if self.kernel.machines.contains_key(&machine) {
+            self.kernel.follow_wall_clock(machine);
+            self.parts.descriptors.clock_has_changed(&mut self.kernel, machine);
+        }
+    }
+
+    pub(crate) fn halt_all(&mut self) {
+        while let Some(&machine) = self.kernel.machines.keys().next() {
+            self.halt(machine);
+        }
+        self.kernel.threads.remove_traced(self.kernel.timers.thread);
+    }
+}
+
+impl Kernel {
+    pub(crate) fn pause(&self, machine: MachineId, is_paused: bool) {
+        if let Some(machine) = self.machines.get(&machine) {
+            self.threads.pause(machine.spec.group, is_paused);
+        }
+    }
+
+    pub(crate) fn memory_kib(&self, machine: MachineId) -> u64 {
+        self.processes_of(machine)
+            .into_iter()
+            .map(|id| Status::of(self.process(id).tracee).resident_kib())
+            .sum()
+    }
+
+    pub(super) fn init(&mut self, machine: MachineId) -> Option<&mut Puppet> {
+        self.machines.get_mut(&machine)?.init.as_mut()
+    }
+}
+
+/// A program has no capabilities, and could not open the shared page through an `init` that had any.
+fn drop_capabilities(init: &mut Puppet) -> io::Result<()> {
+    /// From capset(2).
+    const VERSION_3: u32 = 0x2008_0522;
+
+    let header = [VERSION_3, 0];
+    let sets = [0_u32; 6];
+    init.call(libc::SYS_capset, &[Argument::Text(bytes_of(&header)), Argument::Text(bytes_of(&sets))])?;
+    Ok(())
+}

@@ -1,5 +1,7 @@
 //! The command `regatta`: one file per verb.
 //!
+//! The command is for users. This library is internal, and any release may change its API.
+//!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
 //! `new` writes a service to start from, and `init` adds a scenario to an existing project. `node`, `attach` and `top` come from

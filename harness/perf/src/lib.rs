@@ -1,5 +1,7 @@
 //! Many runs compared: benchmarks over several rounds, and a gate that finds regressions between two builds.
 //!
+//! This crate is internal, and any release may change its API.
+//!
 //! Nothing here runs a scenario itself. A suite is a program that answers `run … --json -`. This crate starts such
 //! programs, lets them take turns, and reads the [document](regatta_scenario::document::RunDocument) that each writes.
 //!

@@ -1,5 +1,7 @@
 //! Scenario files as data: what a cluster consists of, what happens to it, and what must hold.
 //!
+//! This crate is internal, and any release may change its API. Suites use what `regatta-harness` re-exports.
+//!
 //! Nothing here runs anything. `docs/SCENARIOS.md` is the reference of the format.
 //!
 //! ```

@@ -1,5 +1,7 @@
 //! `regatta ui`: a local web page for scenarios, a live cluster and stored results. `docs/UI.md` is its manual.
 //!
+//! This crate is internal, and any release may change its API.
+//!
 //! Every page is a function from the server's state and the query of its address to HTML. A browser that asks the same
 //! address for an event stream gets that HTML again whenever it changes.
 //!

@@ -1,5 +1,7 @@
 //! The commands of `regatta attach`, and the verbs `node`, `attach` and `top`. `docs/ATTACH.md` is their manual.
 //!
+//! This crate is internal, and any release may change its API.
+//!
 //! A [`Console`] carries out a [`Command`] with the requests of [`regatta::attach`], and returns a [`Response`].
 //!
 //! ```

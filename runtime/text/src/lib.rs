@@ -1,5 +1,7 @@
 //! Text that users of Regatta write and read.
 //!
+//! This crate is internal, and any release may change its API.
+//!
 //! Scenario, node, ACL and seed files and the command line all use this crate, so they accept the same encodings and
 //! quantities, and point at a mistake in the same way.
 //!

@@ -102,8 +102,11 @@ pub fn run(options: &Options, postgres: &Postgres, plan: &Plan) -> Result<Figure
 
     // After the other loads, so that each statement is prepared and each connection is open.
     let singly = format!("messages = {IDLE_REQUESTS}, keys.count = {ITEMS}");
-    let add_us = load(&trial.nodes, "add", "add", &singly)?.p50_us;
-    let receipt_us = load(&trial.nodes, "checkout", "checkout", &singly)?.p50_us;
+    let median_us = |request: &str| {
+        load(&trial.nodes, request, request, &singly)?.p50_us.context("the load has no response times")
+    };
+    let add_us = median_us("add")?;
+    let receipt_us = median_us("checkout")?;
 
     let idle = plan.counts_idle.then(|| trial.count_idle()).transpose()?;
     Ok(Figures { add_us, receipt_us, uniform, hot, light, idle })

@@ -409,7 +409,7 @@ impl AnyKind {
         let Declaration { effect_names, clash, .. } = self.declaration?;
         let kind = self.name;
         let outbox = &self.settings.outbox;
-        if !outbox.is_enabled {
+        if !outbox.is_enabled && !self.settings.is_in_memory {
             return Some(format!(
                 "`{kind}` is a typed entity, and needs an outbox; host it with a `Service`"
             ));

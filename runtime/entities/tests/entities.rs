@@ -1,6 +1,7 @@
 //! Entities on nodes over UDP on loopback, with real stores. Tests that need PostgreSQL are ignored; `.ci/run` runs them.
 
 mod bank;
+mod kind;
 mod patterns;
 
 mod entities {

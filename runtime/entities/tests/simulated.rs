@@ -12,6 +12,7 @@
 //! `simulated/sabotage.rs`.
 
 mod bank;
+mod kind;
 mod patterns;
 
 mod simulated {

@@ -2,6 +2,7 @@
 
 use std::any::TypeId;
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use regatta::Runtime;
 use regatta::server::CodecError;
 
 use super::{Accepts, Address, AnyReply, AnyRequest, Callable, Durable, RequestError, View, Viewable};
-use crate::caller::{Entities, Router, TIMEOUT};
+use crate::caller::{Entities, Request, Router, TIMEOUT};
 use crate::entity::Entity;
 use crate::error::{Cause, EntityError, WaitError};
 use crate::time::FOREVER;
@@ -77,6 +78,17 @@ impl Client {
         result_of(reply)?.map_err(RequestError::Rejected)
     }
 
+    /// Prepares a call that can be sent again, as the caller does by itself after an unknown outcome. Tests of the host use it to
+    /// choose the moment of that retry.
+    #[doc(hidden)]
+    pub fn request<E: Callable<R>, R>(
+        &self,
+        to: Address<'_, E>,
+        request: R,
+    ) -> Result<Repeatable<E, R>, EntityError> {
+        Ok(Repeatable(self.kind::<E>().request(to.key, &AnyRequest::new(request))?, PhantomData))
+    }
+
     /// Waits until the committed state of an entity meets a condition, and returns that state. Use it to answer with the result
     /// of work that goes on after a call.
     ///
@@ -140,6 +152,18 @@ impl Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+/// See [`Client::request`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Repeatable<E, R>(Request<E>, PhantomData<fn(R)>);
+
+impl<E: Callable<R>, R> Repeatable<E, R> {
+    /// If the call has taken effect before, this returns the answer that it had then. Cancel safe.
+    pub async fn send(&mut self) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
+        result_of(self.0.send().await?)?.map_err(RequestError::Rejected)
     }
 }
 

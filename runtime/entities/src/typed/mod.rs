@@ -122,6 +122,7 @@ pub mod __private {
     pub use serde;
 
     pub use super::adapter::{answer, check_sender, ended, timer, unlisted_reply, unlisted_timer};
+    pub use super::client::Repeatable;
     pub use super::earlier::into_request;
     pub use super::list::{Handlers, are_names};
 }

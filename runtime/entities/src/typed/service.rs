@@ -70,7 +70,7 @@ impl Service {
 
     /// Hosts the entities of this type, with an [outbox](EntitiesBuilder::outbox).
     pub fn entity<E: Entity>(mut self) -> Self {
-        let kind = Entities::<E>::builder().outbox().into_any();
+        let kind = Entities::<E>::builder().into_any();
         // Two types of one kind both stay, so that `host` names the mistake.
         if !self.kinds.iter().any(|known| known.is_of::<E>()) {
             self.kinds.push(kind);
@@ -130,7 +130,19 @@ impl Service {
     /// [`HostError`]. A mistake in the declaration, such as an effect without a function, is found before the store is touched. After
     /// [`HostError::AlreadyHosted`], or if the future is dropped, some kinds may be hosted, so shut the node down.
     pub async fn host(self, node: &ClusterNode, store: impl Store) -> Result<Client, HostError> {
-        let kinds = self.into_kinds(&SharedStore::new(store))?;
+        self.host_with(node, Some(SharedStore::new(store))).await
+    }
+
+    /// Hosts all kinds on this node without a store, such as for sessions.
+    ///
+    /// # Errors
+    /// [`HostError`].
+    pub async fn host_in_memory(self, node: &ClusterNode) -> Result<Client, HostError> {
+        self.host_with(node, None).await
+    }
+
+    async fn host_with(self, node: &ClusterNode, store: Option<SharedStore>) -> Result<Client, HostError> {
+        let kinds = self.into_kinds(store.as_ref())?;
 
         // A handler can send only to a kind that the store has, so all are there before any handler runs.
         let mut prepared = Vec::new();
@@ -144,7 +156,7 @@ impl Service {
         Ok(Client::new(node.runtime()))
     }
 
-    fn into_kinds(mut self, store: &SharedStore) -> Result<Vec<AnyKind>, HostError> {
+    fn into_kinds(mut self, store: Option<&SharedStore>) -> Result<Vec<AnyKind>, HostError> {
         let mut kinds: Vec<AnyKind> = Vec::new();
         for kind in self.kinds {
             let name = kind.name;
@@ -154,7 +166,10 @@ impl Service {
                 )));
             }
 
-            let kind = kind.changed::<AllKinds>(|it| it.store(store.clone()));
+            let kind = kind.changed::<AllKinds>(|it| match store {
+                Some(store) => it.store(store.clone()).outbox(),
+                None => it.in_memory(),
+            });
             let kind = self.for_all.iter().fold(kind, |kind, set| set(kind));
             let own = self.for_one.extract_if(.., |(of, _)| *of == name);
             let kind = own.fold(kind, |kind, (_, set)| set(kind));

@@ -7,14 +7,17 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use futures_util::future::try_join;
 use parking_lot::Mutex;
 use regatta::{ClusterNode, Runtime, always};
 use regatta_entities::store::{Sql, Store};
-use regatta_entities::{
-    Effect, EffectAttempt, Emits, Entities, EntitiesBuilder, Entity, EntityContext, HostError, Projection,
-    QueryError, Start, StoredReply,
+use regatta_entities::typed::{
+    Accepts, Answer, Context, Durable, Failure, Handle, Never, OnEffect, OnReply, Stop, handlers,
 };
+use regatta_entities::{Effect, EffectAttempt, EffectError, HostError, Projection, QueryError, Start};
 use serde::{Deserialize, Serialize};
+
+use crate::kind::{Hosting, Kind};
 
 pub(crate) type Giro = Account<false>;
 pub(crate) type Savings = Account<true>;
@@ -64,69 +67,108 @@ pub(crate) struct Booked {
 #[derive(Serialize, Deserialize)]
 struct Receipt(u64);
 
-impl<const IS_SAVINGS: bool> Entity for Account<IS_SAVINGS> {
-    const KIND: &'static str = if IS_SAVINGS { "savings" } else { "giro" };
-    type Call = Order;
-    type Reply = u64;
+macro_rules! account {
+    ($account:ident, $kind:literal) => {
+        impl Durable for $account {
+            const KIND: &str = $kind;
+            type Event = Booked;
+        }
 
-    async fn call(&mut self, order: Order, ctx: &mut EntityContext<'_>) -> u64 {
-        match order {
-            Order::Transfer { to, is_savings, cents } => {
-                for part in [1, cents - 1] {
-                    if is_savings {
-                        self.pay::<true>(&to, part, ctx);
-                    } else {
-                        self.pay::<false>(&to, part, ctx);
+        handlers! {
+            $account {
+                calls { Order = "order" }
+                replies { Giro: Order, Savings: Order }
+                effects { Receipt }
+            }
+        }
+
+        impl Handle<Order> for $account {
+            type Reply = u64;
+            type Error = Never;
+
+            async fn handle(
+                &mut self,
+                order: Order,
+                ctx: &mut Context<'_, Self>,
+            ) -> Result<u64, Stop<Never>> {
+                let books = &mut self.0;
+                match order {
+                    Order::Transfer { to, is_savings, cents } => {
+                        for part in [1, cents - 1] {
+                            if is_savings {
+                                ctx.ask(Savings::at(&to), books.credit::<Savings>(&to, part));
+                            } else {
+                                ctx.ask(Giro::at(&to), books.credit::<Giro>(&to, part));
+                            }
+                        }
+                        ctx.emit(books.book(-cents));
+                        books.transfers += 1;
+                        ctx.effect(Receipt(books.transfers));
+                        Ok(books.transfers)
+                    }
+                    Order::Credit { number, cents } => {
+                        let sender = ctx.sender::<Giro>().map(name_of::<Giro>);
+                        let sender = sender.or_else(|| ctx.sender::<Savings>().map(name_of::<Savings>));
+                        books.count(&sender.expect("it is a message"), number, |counts| &mut counts.received);
+                        ctx.emit(books.book(cents));
+                        Ok(number)
                     }
                 }
-                self.book(-cents, ctx);
-                self.0.transfers += 1;
-                ctx.effect(Receipt(self.0.transfers));
-                self.0.transfers
-            }
-            Order::Credit { number, cents } => {
-                self.0.count(ctx, number, |counts| &mut counts.received);
-                self.book(cents, ctx);
-                number
             }
         }
-    }
 
-    async fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) {
-        if let Some((_, number)) = reply.of::<Giro>().or_else(|| reply.of::<Savings>()) {
-            self.0.count(ctx, number, |counts| &mut counts.confirmed);
+        impl<T: Accepts<Order, Reply = u64>> OnReply<T, Order> for $account {
+            async fn on_reply(
+                &mut self,
+                answer: Answer<T, Order>,
+                _: &mut Context<'_, Self>,
+            ) -> Result<(), Failure> {
+                if let Ok(number) = answer.result {
+                    self.0.count(&name_of::<T>(&answer.key), number, |counts| &mut counts.confirmed);
+                }
+                Ok(())
+            }
         }
-        if let Some((Receipt(_), Ok(()))) = reply.of_effect() {
-            self.0.receipts += 1;
+
+        impl OnEffect<Receipt> for $account {
+            async fn on_effect(
+                &mut self,
+                _: Receipt,
+                result: Result<(), EffectError>,
+                _: &mut Context<'_, Self>,
+            ) -> Result<(), Failure> {
+                self.0.receipts += u64::from(result.is_ok());
+                Ok(())
+            }
         }
-    }
+    };
 }
 
-impl<const IS_SAVINGS: bool> Emits for Account<IS_SAVINGS> {
-    type Event = Booked;
-}
+account!(Giro, "giro");
+account!(Savings, "savings");
 
-impl<const IS_SAVINGS: bool> Account<IS_SAVINGS> {
-    fn pay<const TO_SAVINGS: bool>(&mut self, to: &str, cents: i64, ctx: &mut EntityContext<'_>) {
-        let counts = self.0.pairs.entry(format!("{}/{to}", Account::<TO_SAVINGS>::KIND)).or_default();
-        counts.sent += 1;
-        ctx.ask::<Account<TO_SAVINGS>>(to, Order::Credit { number: counts.sent, cents });
-    }
-
-    fn book(&mut self, cents: i64, ctx: &mut EntityContext<'_>) {
-        self.0.cents += cents;
-        self.0.events += 1;
-        ctx.emit::<Self>(Booked { number: self.0.events, cents });
-    }
+fn name_of<E: Durable>(key: &str) -> String {
+    format!("{}/{key}", E::KIND)
 }
 
 impl Books {
+    fn credit<To: Durable>(&mut self, to: &str, cents: i64) -> Order {
+        let counts = self.pairs.entry(name_of::<To>(to)).or_default();
+        counts.sent += 1;
+        Order::Credit { number: counts.sent, cents }
+    }
+
+    fn book(&mut self, cents: i64) -> Booked {
+        self.cents += cents;
+        self.events += 1;
+        Booked { number: self.events, cents }
+    }
+
     /// Only notes what is wrong: an owner that has been replaced may see anything, and commits none of it.
-    fn count(&mut self, ctx: &EntityContext<'_>, number: u64, counter: fn(&mut Counts) -> &mut u64) {
-        let (kind, key) = ctx.sender().expect("it is a message");
-        let last = std::mem::replace(counter(self.pairs.entry(format!("{kind}/{key}")).or_default()), number);
+    fn count(&mut self, other: &str, number: u64, counter: fn(&mut Counts) -> &mut u64) {
+        let last = std::mem::replace(counter(self.pairs.entry(other.to_owned()).or_default()), number);
         if number != last + 1 {
-            self.disorder.get_or_insert(format!("has got {number} after {last} from {kind}/{key}"));
+            self.disorder.get_or_insert(format!("has got {number} after {last} from {other}"));
         }
     }
 }
@@ -171,11 +213,13 @@ impl Projection for Balances {
 
 pub(crate) async fn host(
     node: &ClusterNode,
-    giros: EntitiesBuilder<Giro>,
-    savings: EntitiesBuilder<Savings>,
+    giros: Hosting<Giro>,
+    savings: Hosting<Savings>,
 ) -> Result<(), HostError> {
-    savings.effect(send_receipt).host(node).await?;
-    giros.effect(send_receipt).projection::<Balances>().host(node).await.map(drop)
+    let savings = savings.with(|service| service.effect(send_receipt));
+    let giros = giros.with(|service| service.effect(send_receipt).projection::<Balances>());
+    // Together, because each waits for its shards, and its handlers need the other kind in the meantime.
+    try_join(savings.host(node), giros.host(node)).await.map(drop)
 }
 
 /// Has the projection rebuilt, as an operator would.
@@ -217,7 +261,7 @@ pub(crate) async fn read(runtime: &Runtime, reader: &Mutex<Reader>, events: u64)
 }
 
 async fn read_some(runtime: &Runtime, reader: &Mutex<Reader>, events: u64) -> Result<(), QueryError> {
-    let giros = Entities::<Giro>::new(runtime);
+    let giros = Kind::<Giro>::new(runtime);
     let key = reader.lock().key;
     let start =
         reader.lock().cursor.as_ref().map_or(Ok(Start::Oldest), |text| text.parse().map(Start::After))?;
@@ -293,13 +337,16 @@ struct Balance {
     events: u64,
 }
 
-async fn books_of<const IS_SAVINGS: bool>(runtime: &Runtime) -> Checked<BTreeMap<String, Books>> {
+async fn books_of<const IS_SAVINGS: bool>(runtime: &Runtime) -> Checked<BTreeMap<String, Books>>
+where
+    Account<IS_SAVINGS>: Durable,
+{
     let mut all = BTreeMap::new();
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page = Entities::<Account<IS_SAVINGS>>::new(runtime).scan(&after, 50).await?;
+        let page = Kind::<Account<IS_SAVINGS>>::new(runtime).scan(&after, 50).await?;
         for (key, account) in page.entities {
-            all.insert(format!("{}/{key}", Account::<IS_SAVINGS>::KIND), account?.0);
+            all.insert(name_of::<Account<IS_SAVINGS>>(&key), account?.0);
         }
         next = page.next;
     }

@@ -1,5 +1,7 @@
 //! Hosts and calls one kind of entities whose handlers reject nothing, for the tests of the host.
 
+#![allow(dead_code, reason = "each test target that includes this module uses a part of it")]
+
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::time::Duration;

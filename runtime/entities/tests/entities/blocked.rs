@@ -8,10 +8,11 @@ use parking_lot::RwLock;
 use regatta::Runtime;
 use regatta::cluster::NotReady;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 
 use super::world::{SHARDS, bind, gauge, host, identity, run, until, until_concern, until_spread};
+use crate::kind::Hosting;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Job(u64);
@@ -19,19 +20,30 @@ struct Job(u64);
 /// While the test holds it, a call that blocks does not return.
 static GATE: RwLock<()> = RwLock::new(());
 
-impl Entity for Job {
-    const KIND: &'static str = "job";
-    /// Whether to block the thread.
-    type Call = bool;
-    /// The count, and the node.
-    type Reply = (u64, String);
+/// Whether to block the thread. The reply is the count, and the node.
+type Blocks = bool;
 
-    async fn call(&mut self, blocks: bool, ctx: &mut EntityContext<'_>) -> (u64, String) {
+impl Durable for Job {
+    const KIND: &str = "job";
+    type Event = Never;
+}
+
+handlers! { Job { calls { Blocks = "run" } } }
+
+impl Handle<Blocks> for Job {
+    type Reply = (u64, String);
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        blocks: Blocks,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(u64, String), Stop<Never>> {
         if blocks {
             drop(GATE.read());
         }
         self.0 += 1;
-        (self.0, ctx.runtime().node_of(ctx.runtime().node_pid()).expect("a node").to_string())
+        Ok((self.0, ctx.runtime().node_of(ctx.runtime().node_pid()).expect("a node").to_string()))
     }
 }
 
@@ -47,10 +59,9 @@ fn a_blocked_node_gives_up_its_shards_and_the_key_that_blocks_it_is_refused_and_
         let identity = identity();
         let store = Arc::<Simulated>::default();
         let builder = || {
-            Entities::<Job>::builder()
+            Hosting::<Job>::on(store.clone())
                 .shards(SHARDS)
-                .store(store.clone())
-                .blocked_timeout(Duration::from_secs(3))
+                .set(|it| it.blocked_timeout(Duration::from_secs(3)))
         };
         let [a, b] = ["a", "b"].map(|name| bind(name, Runtime::new(), &identity, 3));
         let c =
@@ -98,13 +109,22 @@ fn a_blocked_node_gives_up_its_shards_and_the_key_that_blocks_it_is_refused_and_
 #[derive(Default, Serialize, Deserialize)]
 struct Nap;
 
-impl Entity for Nap {
-    const KIND: &'static str = "nap";
-    type Call = u64;
-    type Reply = ();
+type Seconds = u64;
 
-    async fn call(&mut self, seconds: u64, _: &mut EntityContext<'_>) {
+impl Durable for Nap {
+    const KIND: &str = "nap";
+    type Event = Never;
+}
+
+handlers! { Nap { calls { Seconds = "sleep" } } }
+
+impl Handle<Seconds> for Nap {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, seconds: Seconds, _: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         std::thread::sleep(Duration::from_secs(seconds));
+        Ok(())
     }
 }
 
@@ -112,7 +132,7 @@ impl Entity for Nap {
 async fn the_only_host_refuses_no_key_that_has_blocked_it() {
     let node = bind("a", Runtime::new(), &identity(), 1);
     let naps =
-        host(Entities::<Nap>::builder().in_memory().shards(1).blocked_timeout(Duration::ZERO), &node).await;
+        host(Hosting::<Nap>::in_memory().shards(1).set(|it| it.blocked_timeout(Duration::ZERO)), &node).await;
     assert_eq!(naps.call("k", 3).await, Ok(()));
     assert_eq!(naps.call("k", 0).await, Ok(()));
 }

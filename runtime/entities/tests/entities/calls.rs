@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use regatta_entities::Cause;
 use regatta_entities::store::{Simulated, Store};
-use regatta_entities::{Cause, Entities};
 
-use super::world::{Do, LONG, SHARDS, SHORT, Tally, alone, builder, counts, gauge, health, host, run, until};
+use super::world::{
+    Do, LONG, SHARDS, SHORT, Tally, Then, alone, builder, counts, gauge, health, host, run, until,
+};
+use crate::kind::{Hosting, Kind};
 
 #[test]
 fn concurrent_calls_to_one_key_each_take_effect_once_and_publish_in_order() {
@@ -32,7 +35,7 @@ fn concurrent_calls_to_one_key_each_take_effect_once_and_publish_in_order() {
 fn a_request_that_is_sent_again_gets_its_first_reply_until_it_is_forgotten() {
     run(async {
         let tallies = host(builder(&Arc::default()), &alone()).await;
-        let mut request = tallies.request("k", &Do::Add).expect("a request");
+        let mut request = tallies.request("k", Do::Add);
         assert_eq!(request.send().await, Ok(1));
         for count in 2..=32 {
             assert_eq!(tallies.call("k", Do::Add).await, Ok(count));
@@ -44,7 +47,7 @@ fn a_request_that_is_sent_again_gets_its_first_reply_until_it_is_forgotten() {
         assert_eq!((error.cause(), error.may_have_happened()), (&Cause::Forgotten, true));
         assert_eq!(tallies.call("k", Do::Read).await, Ok(33));
 
-        let mut dropped = tallies.request("k", &Do::Add).expect("a request");
+        let mut dropped = tallies.request("k", Do::Add);
         assert_eq!(dropped.send().now_or_never(), None);
         assert_eq!(dropped.send().await, Ok(34));
         assert_eq!(tallies.call("k", Do::Read).await, Ok(34));
@@ -55,7 +58,8 @@ fn a_request_that_is_sent_again_gets_its_first_reply_until_it_is_forgotten() {
 fn a_call_that_panics_or_outgrows_the_limit_is_undone_and_publishes_nothing() {
     run(async {
         let node = alone();
-        let tallies = host(builder(&Arc::default()).state_bytes_max(1_000).extension(10_u64), &node).await;
+        let tallies =
+            host(builder(&Arc::default()).set(|it| it.state_bytes_max(1_000)).extension(10_u64), &node).await;
         let mut feed = counts().subscribe(node.runtime());
         assert_eq!(tallies.call("k", Do::AddExtension).await, Ok(10));
 
@@ -116,7 +120,7 @@ fn while_the_store_is_away_calls_fail_with_its_error_and_nothing_is_lost() {
 fn reads_on_the_lease_need_no_store() {
     run(async {
         let store = Arc::<Simulated>::default();
-        let tallies = host(builder(&store).reads_on_lease(), &alone()).await;
+        let tallies = host(builder(&store).set(|it| it.reads_on_lease()), &alone()).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
 
         store.set_away(true);
@@ -133,12 +137,9 @@ fn an_idle_entity_stops_and_only_a_store_keeps_its_state() {
     for (has_store, count) in [(true, 2), (false, 1)] {
         run(async {
             let node = alone();
-            let builder = if has_store {
-                builder(&Arc::default())
-            } else {
-                Entities::builder().in_memory().shards(SHARDS)
-            };
-            let tallies = host(builder.idle_timeout(Duration::from_millis(40)), &node).await;
+            let builder =
+                if has_store { builder(&Arc::default()) } else { Hosting::in_memory().shards(SHARDS) };
+            let tallies = host(builder.set(|it| it.idle_timeout(Duration::from_millis(40))), &node).await;
 
             assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
             until(async || gauge(&node, "live").await == 0).await;
@@ -151,14 +152,14 @@ fn an_idle_entity_stops_and_only_a_store_keeps_its_state() {
 fn at_the_limit_of_entities_a_stored_one_makes_room_and_one_without_a_store_does_not() {
     run(async {
         let [stored, volatile] = [alone(), alone()];
-        let tallies = host(builder(&Arc::default()).shards(1).entities_max(3), &stored).await;
+        let tallies = host(builder(&Arc::default()).shards(1).set(|it| it.entities_max(3)), &stored).await;
         for (round, key) in (1..=2).flat_map(|round| (0..10).map(move |key| (round, key))) {
             assert_eq!(tallies.call(&key.to_string(), Do::Add).await, Ok(round));
         }
         assert_eq!(gauge(&stored, "live").await, 3);
 
         let tallies =
-            host(Entities::<Tally>::builder().in_memory().shards(1).entities_max(1), &volatile).await;
+            host(Hosting::<Tally>::in_memory().shards(1).set(|it| it.entities_max(1)), &volatile).await;
         assert_eq!(tallies.call("first", Do::Add).await, Ok(1));
         let error = tallies.with_timeout(SHORT).call("second", Do::Add).await.expect_err("there is no room");
         assert_eq!((error.cause(), error.may_have_happened()), (&Cause::Overloaded, false));
@@ -170,7 +171,7 @@ fn at_the_limit_of_entities_a_stored_one_makes_room_and_one_without_a_store_does
 fn calls_wait_at_the_limit_of_bytes_and_go_on_when_a_stuck_entity_is_killed() {
     run(async {
         let node = alone();
-        let tallies = host(builder(&Arc::default()).queued_bytes_max(100_000), &node).await;
+        let tallies = host(builder(&Arc::default()).set(|it| it.queued_bytes_max(100_000)), &node).await;
         assert_eq!(tallies.call("stuck", Do::Add).await, Ok(1));
         assert_eq!(tallies.call("other", Do::Add).await, Ok(1));
 
@@ -192,7 +193,7 @@ fn a_stuck_handler_is_reported_until_it_ends_and_without_a_store_no_limit_ends_i
     run(async {
         let node = alone();
         let builder =
-            Entities::<Tally>::builder().in_memory().shards(1).handler_timeout(Duration::from_millis(1));
+            Hosting::<Tally>::in_memory().shards(1).set(|it| it.handler_timeout(Duration::from_millis(1)));
         let tallies = host(builder, &node).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
         tallies.with_timeout(SHORT).call("k", Do::Hang(String::new())).await.expect_err("it hangs");
@@ -216,7 +217,9 @@ fn a_call_or_a_timer_that_waits_beyond_the_limit_is_undone() {
     run(async {
         let node = alone();
         let store = Arc::<Simulated>::default();
-        let tallies = host(builder(&store).shards(1).handler_timeout(Duration::from_millis(50)), &node).await;
+        let tallies =
+            host(builder(&store).shards(1).set(|it| it.handler_timeout(Duration::from_millis(50))), &node)
+                .await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
 
         assert_eq!(
@@ -225,7 +228,7 @@ fn a_call_or_a_timer_that_waits_beyond_the_limit_is_undone() {
         );
 
         // This timer adds one before it hangs.
-        assert_eq!(tallies.call("k", Do::AddIn("hang".into(), Duration::ZERO)).await, Ok(1));
+        assert_eq!(tallies.call("k", Do::AddIn(Then::Hang, Duration::ZERO)).await, Ok(1));
         let now_us = node.runtime().clock().unix_us();
         until(async || store.due("tally", vec![0], now_us, 1).await == Ok(Vec::new())).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(2));
@@ -236,7 +239,7 @@ fn a_call_or_a_timer_that_waits_beyond_the_limit_is_undone() {
 fn calls_that_wait_for_a_host_are_bounded_by_their_deadline_and_by_bytes() {
     run(async {
         let node = alone();
-        let tallies = Entities::<Tally>::new(node.runtime());
+        let tallies = Kind::<Tally>::new(node.runtime());
         let error =
             tallies.with_timeout(Duration::from_millis(20)).call("k", Do::Add).await.expect_err("no host");
         assert_eq!(error.to_string(), "no ready node hosts the entities `tally`; the call has had no effect");
@@ -254,7 +257,7 @@ fn calls_that_wait_for_a_host_are_bounded_by_their_deadline_and_by_bytes() {
 #[test]
 fn the_calls_that_wait_for_a_stuck_entity_leave_room_for_all_others() {
     run(async {
-        let tallies = host(builder(&Arc::default()).queued_bytes_max(1 << 20), &alone()).await;
+        let tallies = host(builder(&Arc::default()).set(|it| it.queued_bytes_max(1 << 20)), &alone()).await;
         for key in ["stuck", "other"] {
             assert_eq!(tallies.call(key, Do::Add).await, Ok(1));
         }
@@ -269,10 +272,11 @@ fn the_calls_that_wait_for_a_stuck_entity_leave_room_for_all_others() {
 fn without_a_store_a_reply_that_is_too_large_leaves_the_state() {
     run(async {
         let tallies = host(
-            Entities::<Tally>::builder().in_memory().shards(1).state_bytes_max(1).extension(100_u64),
+            Hosting::<Tally>::in_memory().shards(1).set(|it| it.state_bytes_max(9)).extension(100_u64),
             &alone(),
         )
         .await;
+        assert_eq!(tallies.call("k", Do::Read).await, Ok(0), "this reply just fits");
         assert!(
             tallies.call("k", Do::AddExtension).await.expect_err("100 takes two bytes").may_have_happened()
         );

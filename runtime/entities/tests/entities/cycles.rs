@@ -5,43 +5,54 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use regatta::ClusterNode;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Barrier;
 
 use super::world::{
     LONG, Metrics, SHARDS, alone, cluster, gauge, host, identity, run, until, until_concern, until_spread,
 };
+use crate::kind::{Hosting, Kind};
 
 /// Counts its calls.
 #[derive(Default, Serialize, Deserialize)]
 struct Hop(u64);
 
-impl Entity for Hop {
-    const KIND: &'static str = "hop";
-    /// The keys that are still to be visited. At `|`, the call waits for another one.
-    type Call = String;
-    /// The count of the last entity.
-    type Reply = Result<u64, String>;
+/// The keys that are still to be visited. At `|`, the call waits for another one.
+type Route = String;
+/// The count of the last entity. An error is a part of the reply, so that it undoes no handler.
+type Count = Result<u64, String>;
 
-    async fn call(&mut self, route: String, ctx: &mut EntityContext<'_>) -> Self::Reply {
+impl Durable for Hop {
+    const KIND: &str = "hop";
+    type Event = Never;
+}
+
+handlers! { Hop { calls { Route = "visit" } } }
+
+impl Handle<Route> for Hop {
+    type Reply = Count;
+    type Error = Never;
+
+    async fn handle(&mut self, route: Route, ctx: &mut Context<'_, Self>) -> Result<Count, Stop<Never>> {
         self.0 += 1;
         if route.starts_with('|') {
             ctx.extension::<Arc<Barrier>>().expect("there is one").wait().await;
         }
-        let Some((next, rest)) = route.trim_start_matches('|').split_at_checked(1) else { return Ok(self.0) };
+        let Some((next, rest)) = route.trim_start_matches('|').split_at_checked(1) else {
+            return Ok(Ok(self.0));
+        };
 
-        let hops = Entities::<Self>::new(ctx.runtime()).with_timeout(10 * LONG);
-        Box::pin(hops.call(next, rest.to_owned())).await.map_err(|error| error.to_string())?
+        let hops = Kind::<Self>::new(ctx.runtime()).with_timeout(10 * LONG);
+        Ok(Box::pin(hops.call(next, rest.to_owned())).await.unwrap_or_else(|error| Err(error.to_string())))
     }
 }
 
-async fn three_hosts() -> (Vec<ClusterNode>, Entities<Hop>) {
+async fn three_hosts() -> (Vec<ClusterNode>, Kind<Hop>) {
     let nodes = cluster(3, &identity()).await;
     let store = Arc::<Simulated>::default();
     let barrier = Arc::new(Barrier::new(2));
-    let builder =
-        || Entities::<Hop>::builder().shards(SHARDS).store(store.clone()).extension(barrier.clone());
+    let builder = || Hosting::<Hop>::on(store.clone()).shards(SHARDS).extension(barrier.clone());
     let hops = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);
     until_spread(&nodes).await;
     (nodes, hops)
@@ -85,7 +96,7 @@ fn a_crowd_that_waits_for_both_handlers_hides_no_cycle_and_the_withdrawn_call_is
         let node = alone();
         let metrics = Metrics::of(&node);
         let barrier = Arc::new(Barrier::new(3));
-        let builder = Entities::<Hop>::builder().shards(1).store(Arc::<Simulated>::default());
+        let builder = Hosting::<Hop>::on(Arc::<Simulated>::default()).shards(1);
         let hops = host(builder.extension(barrier.clone()), &node).await;
 
         let cycle = join_all([hops.call("a", "|b".to_owned()), hops.call("b", "|a".to_owned())]);

@@ -4,11 +4,11 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 
 use regatta::cluster::{RosterRow, RosterWrite};
+use regatta_entities::Cause;
 use regatta_entities::store::{
     JointCommit, JointStore as _, OutboxStore as _, Part, Postgres, RosterStore as _, Sql, SqlStore as _,
     Store, Verdict, use_roster,
 };
-use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
 use super::postgres::{Server, find};
 use super::processes::Load;
@@ -16,9 +16,10 @@ use super::stores::{commit, keeps_records, keeps_the_contract, put, session};
 use super::world::{
     Do, LONG, SHARDS, SHORT, Tally, alone, alone_with_clock, health, host, run, until, until_concern,
 };
+use crate::kind::Hosting;
 
-pub(super) fn on(store: Postgres) -> EntitiesBuilder<Tally> {
-    Entities::builder().shards(SHARDS).store(store)
+pub(super) fn on(store: Postgres) -> Hosting<Tally> {
+    Hosting::on(store).shards(SHARDS)
 }
 
 fn connect(url: &str) -> Postgres {

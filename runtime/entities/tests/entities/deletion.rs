@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use regatta_entities::store::{SharedStore, Simulated};
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnTimer, Stop, handlers};
 use serde::{Deserialize, Serialize};
 
 use super::roster::replica;
 use super::world::{LONG, host, identity, run};
+use crate::kind::Hosting;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Note(u32);
@@ -20,24 +21,46 @@ enum Act {
     Delete,
 }
 
-impl Entity for Note {
-    const KIND: &'static str = "note";
-    type Call = Vec<Act>;
-    /// The state before, and whether a timer was cancelled.
-    type Reply = (u32, bool);
+/// The reply is the state before, and whether a timer was cancelled.
+type Acts = Vec<Act>;
 
-    async fn call(&mut self, acts: Vec<Act>, ctx: &mut EntityContext<'_>) -> (u32, bool) {
+#[derive(Serialize, Deserialize)]
+struct Later;
+
+impl Durable for Note {
+    const KIND: &str = "note";
+    type Event = Never;
+}
+
+handlers! {
+    Note {
+        calls { Acts = "acts" }
+        timers { Later = "later" }
+    }
+}
+
+impl Handle<Acts> for Note {
+    type Reply = (u32, bool);
+    type Error = Never;
+
+    async fn handle(&mut self, acts: Acts, ctx: &mut Context<'_, Self>) -> Result<(u32, bool), Stop<Never>> {
         let before = self.0;
         let mut had_timer = false;
         for act in acts {
             match act {
                 Act::Write(number) => self.0 = number,
-                Act::SetTimer => ctx.set_timer("later", Duration::from_secs(3_600)),
-                Act::CancelTimer => had_timer = ctx.cancel_timer("later"),
+                Act::SetTimer => ctx.set_timer(Duration::from_secs(3_600), Later),
+                Act::CancelTimer => had_timer = ctx.cancel_timer::<Later>(),
                 Act::Delete => drop(ctx.delete(self)),
             }
         }
-        (before, had_timer)
+        Ok((before, had_timer))
+    }
+}
+
+impl OnTimer<Later> for Note {
+    async fn on_timer(&mut self, _: Later, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
     }
 }
 
@@ -48,7 +71,7 @@ fn what_a_handler_sets_after_a_deletion_stays_and_what_it_sets_before_is_gone() 
     run(async {
         let store = SharedStore::new(Simulated::default());
         let identity = identity();
-        let builder = || Entities::<Note>::builder().shards(1).store(store.clone());
+        let builder = || Hosting::<Note>::on(store.clone()).shards(1);
         let first = replica("n0", &identity, &store);
         let notes = host(builder(), &first).await;
 
@@ -71,21 +94,6 @@ fn what_a_handler_sets_after_a_deletion_stays_and_what_it_sets_before_is_gone() 
         let notes = host(builder(), &second).await;
         for (key, left) in expected {
             assert_eq!(notes.call(key, vec![CancelTimer]).await, Ok(left), "{key}");
-        }
-    });
-}
-
-#[test]
-fn entities_without_a_store_are_refused_unless_they_are_declared_to_be_in_memory() {
-    run(async {
-        let store = SharedStore::new(Simulated::default());
-        let node = replica("n0", &identity(), &store);
-        for builder in [Entities::<Note>::builder(), Entities::builder().in_memory().store(store)] {
-            let refusal = builder.host(&node).await.expect_err("it would lose data, or says both");
-            assert!(
-                refusal.to_string().starts_with("`note` needs either a store or `in_memory`"),
-                "{refusal}"
-            );
         }
     });
 }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use regatta::{ClusterNode, Runtime};
-use regatta_entities::Entities;
 use regatta_entities::store::{
     Epoch, OutboxStore, Postgres, RosterStore, SharedStore, Span, Sql, SqlStore, Store, StoreError, Table,
     use_roster,
@@ -23,6 +22,7 @@ use super::relay::{Relay, store};
 use super::stores::{commit, put, session};
 use super::tls::free_port;
 use super::world::{Do, Tally, gauge, host, identity, run, until};
+use crate::kind::Hosting;
 
 /// Creates the store, with the kind `cart` and its outbox.
 async fn with_carts(server: &Server) -> Postgres {
@@ -241,7 +241,7 @@ fn a_node_at_rest_keeps_only_its_four_necessary_connections() {
         let store = SharedStore::new(Postgres::new(&server.url()).expect("settings"));
         let builder = ClusterNode::builder("n0", Runtime::new(), &identity()).roster(store.clone());
         let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts");
-        host(Entities::<Tally>::builder().shards(8).store(store.clone()).outbox(), &node).await;
+        host(Hosting::<Tally>::on(store.clone()).shards(8), &node).await;
 
         let query = || Sql::new("SELECT 1 AS one FROM pg_sleep(1)").fetch::<BTreeMap<String, i64>>(&store);
         assert!(join_all([query(), query()]).await.iter().all(Result::is_ok));
@@ -310,7 +310,7 @@ fn the_largest_number_of_shards_opens_on_postgres() {
         let store = SharedStore::new(Postgres::new(&server.url()).expect("settings"));
         let builder = ClusterNode::builder("n0", Runtime::new(), &identity()).roster(store.clone());
         let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts");
-        let tallies = host(Entities::<Tally>::builder().shards(4_096).store(store).outbox(), &node).await;
+        let tallies = host(Hosting::<Tally>::on(store).shards(4_096), &node).await;
 
         until(async || gauge(&node, "shards").await == 4_096).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));

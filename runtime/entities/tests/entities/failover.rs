@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use regatta_entities::Entities;
 use regatta_entities::store::{Commit, Store};
 
 use super::postgres::Server;
@@ -12,6 +11,7 @@ use super::relay::{Relay, store};
 use super::world::{
     Do, LONG, SHARDS, Tally, alone, cluster, health, host, identity, run, until, until_concern, until_spread,
 };
+use crate::kind::Hosting;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -74,7 +74,7 @@ fn a_node_does_not_wait_at_its_start_if_every_host_refuses_its_role() {
     let server = Server::start();
     run(async {
         let store = store(&[server.folder(), server.folder()], "user=nobody");
-        let builder = Entities::<Tally>::builder().store(store).start_timeout(10 * LONG);
+        let builder = Hosting::<Tally>::on(store).set(|it| it.start_timeout(10 * LONG));
         let refused = builder.host(&alone()).await.expect_err("there is no such role");
         assert_eq!(refused.to_string().matches("does not exist").count(), 2, "{refused}");
     });
@@ -88,7 +88,7 @@ fn a_host_to_which_postgres_falls_silent_gives_up_its_shards_before_calls_time_o
         let relay = Relay::start(&server, false);
         let nodes = cluster(3, &identity()).await;
         let folders = [server.folder(), server.folder(), relay.folder.path()];
-        let builder = |folder| Entities::<Tally>::builder().shards(SHARDS).store(store(&[folder], ""));
+        let builder = |folder| Hosting::<Tally>::on(store(&[folder], "")).shards(SHARDS);
         let hosts = nodes.iter().zip(folders).map(|(node, folder)| host(builder(folder), node));
         let tallies = join_all(hosts).await.remove(0);
         until_spread(&nodes).await;
@@ -117,11 +117,8 @@ fn a_synchronous_standby_takes_over_from_a_silent_primary_under_load_and_no_writ
         until(async || primary.sql("SELECT sync_state FROM pg_stat_replication") == "sync").await;
         let relay = Relay::start(&primary, false);
         let nodes = cluster(3, &identity()).await;
-        let builder = || {
-            Entities::<Tally>::builder()
-                .shards(SHARDS)
-                .store(store(&[relay.folder.path(), standby.folder()], ""))
-        };
+        let builder =
+            || Hosting::<Tally>::on(store(&[relay.folder.path(), standby.folder()], "")).shards(SHARDS);
         let tallies = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);
         until_spread(&nodes).await;
         let load = Load::start(nodes[0].runtime());

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use regatta::{ClusterClient, ClusterNode};
 use regatta_entities::store::{Simulated, StoreId};
-use regatta_entities::{Cause, Entities, HostError};
+use regatta_entities::{Cause, HostError};
 
 use super::world::{
     Do, LONG, Metrics, SHARDS, SHORT, Tally, alone, ask, builder, cluster, gauge, health, host, identity,
     run, until, until_spread,
 };
+use crate::kind::{Hosting, Kind};
 
 #[test]
 fn a_client_calls_entities_on_all_nodes_and_notices_nothing_when_one_leaves() {
@@ -22,7 +23,7 @@ fn a_client_calls_entities_on_all_nodes_and_notices_nothing_when_one_leaves() {
         until_spread(&nodes).await;
 
         let client = ClusterClient::connect(nodes[0].local_addr(), &identity).await.expect("it connects");
-        let tallies = Entities::<Tally>::new(client.runtime()).with_timeout(LONG);
+        let tallies = Kind::<Tally>::new(client.runtime()).with_timeout(LONG);
         let add_to_all = async |count| {
             let keys: Vec<String> = (0..50).map(|key| key.to_string()).collect();
             assert_eq!(
@@ -67,7 +68,7 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
         until(async || !nodes[1].runtime().which_groups().is_empty()).await;
 
-        let refusal = async |builder: regatta_entities::EntitiesBuilder<Tally>| {
+        let refusal = async |builder: Hosting<Tally>| {
             builder.host(&nodes[1]).await.expect_err("it is refused").to_string()
         };
         let other = Arc::<Simulated>::default();
@@ -79,9 +80,7 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
              correct the address of the wrong database"
         );
         assert!(
-            refusal(Entities::builder().in_memory().shards(4))
-                .await
-                .contains("this node with 4 shards and no store")
+            refusal(Hosting::in_memory().shards(4)).await.contains("this node with 4 shards and no store")
         );
         assert_eq!(
             refusal(builder(&store).shards(4)).await,
@@ -117,7 +116,7 @@ fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_no_call_goes_to_
         assert!(findings.contains("entities of b: node `a` hosts `tally` with"), "{findings}");
 
         // A new caller knows the store from the host on its node.
-        for caller in [foreign, Entities::new(nodes[1].runtime())] {
+        for caller in [foreign, Kind::new(nodes[1].runtime())] {
             let caller = caller.with_timeout(SHORT);
             let error = caller.call("k", Do::Add).await.expect_err("its store has no host");
             assert_eq!((error.cause(), error.may_have_happened()), (&Cause::OtherStore("tally"), false));
@@ -144,7 +143,7 @@ fn a_caller_that_hosts_nothing_stays_with_the_store_that_it_has_used() {
         let client = ClusterNode::builder("front", regatta::Runtime::new(), &identity).hidden(true);
         let client = client.bind(([127, 0, 0, 1], 0).into()).expect("it starts");
         client.connect(live.local_addr().expect("it runs")).await.expect("they connect");
-        let tallies = Entities::<Tally>::new(client.runtime());
+        let tallies = Kind::<Tally>::new(client.runtime());
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
 
         live.leave(SHORT).await;

@@ -205,7 +205,11 @@ fn an_error_that_no_wait_cures_ends_the_start_of_a_node() {
             [("postgres?ssl=true", "P-256"), ("absent?sslmode=disable", "create the database")]
         {
             let store = Postgres::new(&format!("postgres://test@127.0.0.1:{port}/{rest}")).expect("settings");
-            let refused = on(store).start_timeout(10 * LONG).host(&alone()).await.expect_err("it is refused");
+            let refused = on(store)
+                .set(|it| it.start_timeout(10 * LONG))
+                .host(&alone())
+                .await
+                .expect_err("it is refused");
             assert!(
                 matches!(&refused, HostError::Store(error) if error.to_string().contains(remedy)),
                 "{refused}"

@@ -11,11 +11,11 @@ use regatta::cluster::{AuditLog, IssueOptions, Role};
 use regatta::{ClusterCa, ClusterClient, ClusterNode, Runtime};
 use regatta_console::top::Screen;
 use regatta_console::{Command, Console};
-use regatta_entities::Entities;
 
 use super::world::{
-    Do, SHORT, Tally, alone, ask, builder, cluster, host, identity, run, until, until_spread,
+    Do, SHORT, Tally, Then, alone, ask, builder, cluster, host, identity, run, until, until_spread,
 };
+use crate::kind::Hosting;
 
 async fn shows(node: &ClusterNode, command: &str, parts: &[&str]) {
     let shown = ask(node, command).await.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -34,10 +34,15 @@ fn an_entity_is_shown_called_stopped_and_deleted_from_a_node_that_hosts_none() {
         for key in ["ann", "bo b", "c/d", "eve"] {
             let entity = format!("'tally/{key}'");
             shows(prompt, &format!("info {entity}"), &["owner n", "status no record"]).await;
-            shows(prompt, &format!("entity call {entity} Add --dry-run"), &["would call"]).await;
-            shows(prompt, &format!(r#"entity call {entity} '{{"AddAndGrow": 40000}}'"#), &["replied 1"])
+            shows(prompt, &format!(r#"entity call {entity} '{{"do": "Add"}}' --dry-run"#), &["would call"])
                 .await;
-            tallies.call(key, Do::AddIn("soon".into(), Duration::from_secs(7_230))).await.expect("a reply");
+            shows(
+                prompt,
+                &format!(r#"entity call {entity} '{{"do": {{"AddAndGrow": 40000}}}}'"#),
+                &[r#"replied {"do":{"Ok":1}}"#],
+            )
+            .await;
+            tallies.call(key, Do::AddIn(Then::Publish, Duration::from_secs(7_230))).await.expect("a reply");
             tallies.with_timeout(SHORT / 4).call(key, Do::Hang(String::new())).await.expect_err("it hangs");
 
             let state = format!(r#"state {{"count":1,"ballast":"{}"}}"#, "x".repeat(40_000));
@@ -70,7 +75,7 @@ fn an_entity_is_shown_called_stopped_and_deleted_from_a_node_that_hosts_none() {
 fn hot_and_slow_keys_are_listed_and_an_entity_without_a_store_shows_its_state() {
     run(async {
         let node = alone();
-        let tallies = host(Entities::<Tally>::builder().in_memory().shards(1), &node).await;
+        let tallies = host(Hosting::<Tally>::in_memory().shards(1), &node).await;
         for key in (0..500).map(|key| key.to_string()) {
             tallies.call(&key, Do::Add).await.expect("a reply");
         }

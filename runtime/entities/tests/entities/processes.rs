@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use regatta::Runtime;
-use regatta_entities::Entities;
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, Program, serve};
 use super::world::{Do, LONG, Tally, run_within};
+use crate::kind::{Hosting, Kind};
 
 const TEST: &str = "entities::processes::twenty_restarts_and_faults_lose_and_repeat_no_write";
 const SHARDS: usize = 256;
@@ -21,7 +21,7 @@ const WRITERS: usize = 16;
 #[test]
 #[ignore = "needs PostgreSQL, and takes three minutes"]
 fn twenty_restarts_and_faults_lose_and_repeat_no_write() {
-    if serve(async |node, store| Entities::<Tally>::builder().store(store).host(node).await.map(drop)) {
+    if serve(async |node, store| Hosting::<Tally>::on(store).host(node).await.map(drop)) {
         return;
     }
 
@@ -72,7 +72,7 @@ impl Load {
     pub(crate) fn start(runtime: &Runtime) -> Self {
         let mut load = Self { writers: Vec::new(), is_over: Arc::default(), failures: Arc::default() };
         for writer in 0..WRITERS {
-            let tallies = Entities::new(runtime);
+            let tallies = Kind::new(runtime);
             load.writers.push(tokio::spawn(write(
                 writer,
                 tallies,
@@ -96,7 +96,7 @@ impl Load {
 
 async fn write(
     writer: usize,
-    tallies: Entities<Tally>,
+    tallies: Kind<Tally>,
     is_over: Arc<AtomicBool>,
     failures: Arc<AtomicU64>,
 ) -> u64 {
@@ -107,7 +107,7 @@ async fn write(
         is_last_round = is_over.load(Ordering::SeqCst);
         count += 1;
         for key in &keys {
-            let mut request = tallies.request(key, &Do::Add).expect("a request");
+            let mut request = tallies.request(key, Do::Add);
             let reply = loop {
                 match request.send().await {
                     Ok(reply) => break reply,
@@ -123,7 +123,7 @@ async fn write(
 }
 
 async fn until_all_keys_answer(cluster: &Cluster) {
-    let tallies = Entities::<Tally>::new(cluster.client.runtime()).with_timeout(LONG);
+    let tallies = Kind::<Tally>::new(cluster.client.runtime()).with_timeout(LONG);
     let keys: Vec<String> =
         (0..WRITERS).flat_map(|writer| (0..64).map(move |key| format!("{writer}/{key}"))).collect();
     for reply in join_all(keys.iter().map(|key| tallies.call(key, Do::Read))).await {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta::cluster::{RosterRow, RosterWrite};
 use regatta::{ClusterNode, Runtime};
-use regatta_entities::Entities;
 use regatta_entities::store::{
     Epoch, Postgres, SharedStore, Span, Sql, Sqlite, Store, StoreError, Table, Write, use_majorities,
     use_roster,
@@ -17,6 +16,7 @@ use super::databases::{Pooler, on};
 use super::postgres::Server;
 use super::stores::{commit, put, session};
 use super::world::{Do, LONG, SHORT, Tally, alone, host, identity, run, until, until_concern};
+use crate::kind::{Hosting, Kind};
 
 const OPERATIONS: [&str; 23] = [
     "open",
@@ -297,7 +297,11 @@ fn a_dump_that_was_restored_over_another_store_is_refused_with_the_remedy() {
         running.kinds().await.expect("the tables are created");
         server.sql("INSERT INTO regatta_store VALUES (1, 7)");
 
-        let refused = on(connect()).start_timeout(10 * LONG).host(&alone()).await.expect_err("it is refused");
+        let refused = on(connect())
+            .set(|it| it.start_timeout(10 * LONG))
+            .host(&alone())
+            .await
+            .expect_err("it is refused");
         for error in [refused.to_string(), running.kinds().await.expect_err("it stops").to_string()] {
             assert!(error.contains("has 2 rows") && error.contains("into an empty database"), "{error}");
         }
@@ -305,13 +309,13 @@ fn a_dump_that_was_restored_over_another_store_is_refused_with_the_remedy() {
 }
 
 /// Takes a dump of a node under load, and lets `replace` put it back while the node runs.
-fn goes_on_from_the_dump(replace: impl AsyncFnOnce(&Server, &ClusterNode, &Entities<Tally>)) {
+fn goes_on_from_the_dump(replace: impl AsyncFnOnce(&Server, &ClusterNode, &Kind<Tally>)) {
     let server = Server::start();
     run(async {
         let store = SharedStore::connect(&server.url()).expect("settings");
         let builder = ClusterNode::builder("n0", Runtime::new(), &identity()).roster(store.clone());
         let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts");
-        let tallies = host(Entities::<Tally>::builder().shards(4).store(store).outbox(), &node).await;
+        let tallies = host(Hosting::<Tally>::on(store).shards(4), &node).await;
         for key in 0..4 {
             let tallies = tallies.with_timeout(SHORT);
             tokio::spawn(async move {

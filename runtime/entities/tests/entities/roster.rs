@@ -8,12 +8,12 @@ use regatta::{ClusterNode, Identity, Runtime};
 use regatta_entities::store::{
     Postgres, RosterStore, SharedStore, Sqlite, Store, StoreMode, use_majorities, use_roster,
 };
-use regatta_entities::{Entities, EntitiesBuilder};
 
 use super::postgres::Server;
 use super::processes::Load;
 use super::stores::{commit, put};
 use super::world::{Do, LONG, SHARDS, Tally, alone, host, identity, run, until, until_spread};
+use crate::kind::Hosting;
 
 /// `one` and `other` are two clients of a store in which shards have been claimed. It is left without the mark.
 pub(crate) async fn keeps_the_contract(one: &impl Store, other: &impl Store) {
@@ -62,12 +62,12 @@ pub(crate) fn replica(name: &str, identity: &Identity, store: &SharedStore) -> C
     builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts")
 }
 
-fn on(store: &SharedStore) -> EntitiesBuilder<Tally> {
-    Entities::builder().shards(SHARDS).store(store.clone())
+fn on(store: &SharedStore) -> Hosting<Tally> {
+    Hosting::on(store.clone()).shards(SHARDS)
 }
 
 async fn refusal(node: ClusterNode, store: &SharedStore) -> String {
-    let refused = on(store).start_timeout(10 * LONG).host(&node).await;
+    let refused = on(store).set(|it| it.start_timeout(10 * LONG)).host(&node).await;
     refused.expect_err("the node cannot host").to_string()
 }
 

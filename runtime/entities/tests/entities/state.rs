@@ -8,12 +8,16 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use regatta::server::CodecError;
 use regatta_entities::store::{Change, Commit, Simulated, Store};
-use regatta_entities::{Cause, Entities, Entity, EntityContext, StoredState};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnTimer, Stop, handlers};
+use regatta_entities::{Cause, StoredState};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::world::{Do, SHARDS, Tally, alone, alone_with_clock, builder, counts, gauge, host, run, until};
+use super::world::{
+    Do, SHARDS, Tally, Then, alone, alone_with_clock, builder, counts, gauge, host, run, until,
+};
+use crate::kind::{Hosting, Kind};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -21,16 +25,25 @@ const HOUR: Duration = Duration::from_secs(3_600);
 #[derive(Default, Serialize, Deserialize)]
 struct Cents(u64);
 
-impl Entity for Cents {
-    const KIND: &'static str = "tally";
-    const VERSION: u32 = 2;
-    type Call = u64;
-    type Reply = u64;
+/// So many cents.
+type More = u64;
 
-    async fn call(&mut self, more: u64, _: &mut EntityContext<'_>) -> u64 {
+handlers! { Cents { calls { More = "more" } } }
+
+impl Handle<More> for Cents {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, more: More, _: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
         self.0 += more;
-        self.0
+        Ok(self.0)
     }
+}
+
+impl Durable for Cents {
+    const KIND: &str = "tally";
+    const VERSION: u32 = 2;
+    type Event = Never;
 
     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
         #[derive(Serialize, Deserialize)]
@@ -53,10 +66,10 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
         }
         first.shutdown();
 
-        let new = host(Entities::<Cents>::builder().shards(SHARDS).store(store.clone()), &second).await;
+        let new = host(Hosting::<Cents>::on(store.clone()).shards(SHARDS), &second).await;
         assert_eq!(new.call("read", 0).await, Ok(100));
         assert_eq!(new.call("written", 5).await, Ok(105));
-        let other_type = Entities::<super::world::Tally>::new(second.runtime()).call("read", Do::Add).await;
+        let other_type = Kind::<Tally>::new(second.runtime()).call("read", Do::Add).await;
         assert!(other_type.is_err_and(|error| error.to_string().contains("cannot read the request")));
         assert_eq!(second.runtime().stats().refused_typed, 1, "this fails a run with two builds");
         second.shutdown();
@@ -79,13 +92,23 @@ struct Eraser {
     all: regatta::server::Discarded,
 }
 
-impl Entity for Eraser {
-    const KIND: &'static str = "tally";
-    type Call = ();
-    type Reply = ();
+#[derive(Serialize, Deserialize)]
+struct Erase;
 
-    async fn call(&mut self, (): (), ctx: &mut EntityContext<'_>) {
+impl Durable for Eraser {
+    const KIND: &str = "tally";
+    type Event = Never;
+}
+
+handlers! { Eraser { calls { Erase = "erase" } } }
+
+impl Handle<Erase> for Eraser {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, _: Erase, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         ctx.delete(self);
+        Ok(())
     }
 }
 
@@ -97,8 +120,8 @@ fn a_state_that_reads_as_the_default_is_deleted_too() {
         assert_eq!(host(builder(&store), &first).await.call("k", Do::Add).await, Ok(1));
         first.shutdown();
 
-        let erasers = host(Entities::<Eraser>::builder().shards(SHARDS).store(store.clone()), &second).await;
-        assert_eq!(erasers.call("k", ()).await, Ok(()));
+        let erasers = host(Hosting::<Eraser>::on(store.clone()).shards(SHARDS), &second).await;
+        assert_eq!(erasers.call("k", Erase).await, Ok(()));
         second.shutdown();
 
         assert_eq!(host(builder(&store), &third).await.call("k", Do::Read).await, Ok(0));
@@ -113,24 +136,37 @@ struct Note {
     tags: Vec<String>,
 }
 
-impl Entity for Note {
-    const KIND: &'static str = "note";
-    /// A text and its tags. The reply is the text before.
-    type Call = (String, Vec<String>);
-    type Reply = String;
+/// A text and its tags. The reply is the text before.
+#[derive(Serialize, Deserialize)]
+struct Write(String, Vec<String>);
 
-    async fn call(&mut self, (text, tags): Self::Call, _: &mut EntityContext<'_>) -> String {
-        std::mem::replace(self, Self { text, tags }).text
+impl Durable for Note {
+    const KIND: &str = "note";
+    type Event = Never;
+}
+
+handlers! { Note { calls { Write = "write" } } }
+
+impl Handle<Write> for Note {
+    type Reply = String;
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        Write(text, tags): Write,
+        _: &mut Context<'_, Self>,
+    ) -> Result<String, Stop<Never>> {
+        Ok(std::mem::replace(self, Self { text, tags }).text)
     }
 }
 
 #[test]
 fn a_call_that_leaves_state_which_cannot_be_read_again_is_undone() {
     run(async {
-        let builder = Entities::<Note>::builder().shards(1).store(Arc::<Simulated>::default());
+        let builder = Hosting::<Note>::on(Arc::<Simulated>::default()).shards(1);
         let notes = host(builder, &alone()).await;
         let write = async |text: &str, tags: &[&str]| {
-            notes.call("k", (text.to_owned(), tags.iter().map(ToString::to_string).collect())).await
+            notes.call("k", Write(text.to_owned(), tags.iter().map(ToString::to_string).collect())).await
         };
         assert_eq!(write("first", &["tag"]).await.as_deref(), Ok(""));
 
@@ -148,15 +184,37 @@ fn a_call_that_leaves_state_which_cannot_be_read_again_is_undone() {
 #[derive(Default, Serialize, Deserialize)]
 struct Noted(Note);
 
-impl Entity for Noted {
-    const KIND: &'static str = "tally";
-    const VERSION: u32 = 2;
-    type Call = ();
-    type Reply = ();
+/// It sets itself as a timer, which has the record stored.
+#[derive(Serialize, Deserialize)]
+struct Touch;
 
-    async fn call(&mut self, (): (), ctx: &mut EntityContext<'_>) {
-        ctx.set_timer("stores the record", HOUR);
+handlers! {
+    Noted {
+        calls { Touch = "touch" }
+        timers { Touch = "touch" }
     }
+}
+
+impl Handle<Touch> for Noted {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, touch: Touch, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
+        ctx.set_timer(HOUR, touch);
+        Ok(())
+    }
+}
+
+impl OnTimer<Touch> for Noted {
+    async fn on_timer(&mut self, _: Touch, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+impl Durable for Noted {
+    const KIND: &str = "tally";
+    const VERSION: u32 = 2;
+    type Event = Never;
 
     fn migrate(_: StoredState<'_>) -> Result<Self, CodecError> {
         Ok(Self(Note { text: "migrated".to_owned(), tags: Vec::new() }))
@@ -172,8 +230,8 @@ fn a_migration_to_state_which_cannot_be_read_again_leaves_the_record_as_it_is() 
         first.shutdown();
         let before = store.load("tally", 0, "k").await;
 
-        let noted = host(Entities::<Noted>::builder().shards(1).store(store.clone()), &second).await;
-        let error = noted.call("k", ()).await.expect_err("it is refused");
+        let noted = host(Hosting::<Noted>::on(store.clone()).shards(1), &second).await;
+        let error = noted.call("k", Touch).await.expect_err("it is refused");
         assert!(error.to_string().contains("a state that could not be read again"), "{error}");
         assert_eq!(store.load("tally", 0, "k").await, before);
     });
@@ -206,14 +264,10 @@ fn a_timer_wakes_an_entity_that_has_stopped_on_another_node_unless_it_was_cancel
         let first = alone();
         let (second, clock) = alone_with_clock();
         let tallies = host(builder(&store), &first).await;
-        for request in [
-            Do::AddIn("kept".into(), HOUR),
-            Do::AddIn("cancelled".into(), HOUR),
-            Do::Cancel("cancelled".into()),
-        ] {
+        for request in [Do::AddIn(Then::Publish, HOUR), Do::SetSecond(HOUR), Do::CancelSecond] {
             assert_eq!(tallies.call("k", request).await, Ok(0));
         }
-        assert_eq!(tallies.call("k", Do::AddIn("never".into(), Duration::MAX)).await, Ok(0));
+        assert_eq!(tallies.call("k", Do::SetThird(Duration::MAX)).await, Ok(0));
         first.shutdown();
 
         let tallies = host(builder(&store), &second).await;
@@ -235,7 +289,7 @@ fn a_timer_that_panics_is_undone_and_fires_again_a_minute_later() {
         let tallies = host(builder(&Arc::default()).extension(tries.clone()), &node).await;
         let mut feed = counts().subscribe(node.runtime());
 
-        assert_eq!(tallies.call("k", Do::AddIn("panic".into(), Duration::ZERO)).await, Ok(0));
+        assert_eq!(tallies.call("k", Do::AddIn(Then::Panic, Duration::ZERO)).await, Ok(0));
         until(async || tries.load(Ordering::SeqCst) == 1).await;
         assert_eq!(tallies.call("k", Do::Read).await, Ok(0));
 
@@ -250,7 +304,7 @@ fn the_record_of_a_cleared_entity_is_deleted_and_a_retry_from_before_is_still_re
         let store = Arc::<Simulated>::default();
         let (node, clock) = alone_with_clock();
         let tallies = host(builder(&store).shards(1), &node).await;
-        let mut early = tallies.request("k", &Do::Add).expect("a request");
+        let mut early = tallies.request("k", Do::Add);
         assert_eq!(early.send().await, Ok(1));
         assert_eq!(tallies.call("k", Do::Clear).await, Ok(0));
         assert_eq!(tallies.call("only read", Do::Read).await, Ok(0));
@@ -274,16 +328,12 @@ fn a_deleted_entity_loses_its_state_and_timers_once_and_its_record_later() {
         let (node, clock) = alone_with_clock();
         let tallies = host(builder(&store).shards(1), &node).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
-        let mut delete = tallies.request("k", &Do::Delete).expect("a request");
+        let mut delete = tallies.request("k", Do::Delete);
         assert_eq!(delete.send().await, Ok(1));
 
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
         assert_eq!(delete.send().await, Ok(1));
-        assert_eq!(
-            tallies.call("k", Do::AddIn("later".into(), HOUR)).await,
-            Ok(1),
-            "a retry deletes nothing"
-        );
+        assert_eq!(tallies.call("k", Do::AddIn(Then::Publish, HOUR)).await, Ok(1), "a retry deletes nothing");
 
         // A record with a timer would stay.
         assert_eq!(tallies.call("k", Do::Delete).await, Ok(1));
@@ -296,7 +346,7 @@ fn a_deleted_entity_loses_its_state_and_timers_once_and_its_record_later() {
 fn a_handler_reads_the_clock_of_its_runtime_and_deletes_without_a_store_too() {
     run(async {
         let (node, clock) = alone_with_clock();
-        let tallies = host(Entities::<Tally>::builder().in_memory().shards(1), &node).await;
+        let tallies = host(Hosting::<Tally>::in_memory().shards(1), &node).await;
         let before = tallies.call("k", Do::TellTime).await.expect("a reply");
         clock.skip(2 * HOUR);
         assert!(tallies.call("k", Do::TellTime).await.expect("a reply") > before + HOUR.as_secs());
@@ -312,12 +362,12 @@ fn a_timer_that_takes_long_is_queued_once() {
     run(async {
         let (node, clock) = alone_with_clock();
         let tallies = host(builder(&Arc::default()), &node).await;
-        assert_eq!(tallies.call("slow", Do::AddIn("hang".into(), Duration::ZERO)).await, Ok(0));
+        assert_eq!(tallies.call("slow", Do::AddIn(Then::Hang, Duration::ZERO)).await, Ok(0));
 
         // Each of these takes another look at the store, which also returns the first.
         let mut feed = counts().subscribe(node.runtime());
         for count in 1..=3 {
-            tallies.call("k", Do::AddIn("quick".into(), HOUR)).await.expect("a reply");
+            tallies.call("k", Do::AddIn(Then::Publish, HOUR)).await.expect("a reply");
             clock.skip(HOUR);
             assert_eq!(feed.recv().await, Some(count));
         }
@@ -325,26 +375,57 @@ fn a_timer_that_takes_long_is_queued_once() {
     });
 }
 
-/// Sets a timer for now once its gate opens, and notes the timers that fire.
+/// Sets a timer once its gate opens, and notes the timers that fire.
 #[derive(Default, Serialize, Deserialize)]
 struct Charger;
 
-impl Entity for Charger {
-    const KIND: &'static str = "charger";
-    type Call = String;
-    type Reply = ();
+/// Which timer to set. Only `Charge` is for now.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Alarm {
+    Earlier,
+    Charge,
+    Later,
+}
 
-    async fn call(&mut self, timer: String, ctx: &mut EntityContext<'_>) {
+#[derive(Serialize, Deserialize)]
+struct Timer<const NUMBER: u8>(Alarm);
+
+impl Durable for Charger {
+    const KIND: &str = "charger";
+    type Event = Never;
+}
+
+handlers! {
+    Charger {
+        calls { Alarm = "alarm" }
+        timers { Timer<0> = "earlier", Timer<1> = "charge", Timer<2> = "later" }
+    }
+}
+
+impl Handle<Alarm> for Charger {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, alarm: Alarm, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         let gate = ctx.extension::<Arc<Semaphore>>().expect("there is one");
         gate.acquire().await.expect("it stays open").forget();
-        ctx.set_timer(&timer, if timer == "charge" { Duration::ZERO } else { HOUR });
+        match alarm {
+            Alarm::Earlier => ctx.set_timer(HOUR, Timer::<0>(alarm)),
+            Alarm::Charge => ctx.set_timer(Duration::ZERO, Timer::<1>(alarm)),
+            Alarm::Later => ctx.set_timer(HOUR, Timer::<2>(alarm)),
+        }
+        Ok(())
     }
+}
 
-    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
-        ctx.extension::<UnboundedSender<String>>()
-            .expect("there is one")
-            .send(name.to_owned())
-            .expect("the test runs");
+impl<const NUMBER: u8> OnTimer<Timer<NUMBER>> for Charger {
+    async fn on_timer(
+        &mut self,
+        Timer(alarm): Timer<NUMBER>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        ctx.extension::<UnboundedSender<Alarm>>().expect("there is one").send(alarm).expect("the test runs");
+        Ok(())
     }
 }
 
@@ -354,22 +435,22 @@ fn a_timer_does_not_fire_before_its_commit() {
         let (node, clock) = alone_with_clock();
         let store = Arc::<Simulated>::default();
         let gate = Arc::new(Semaphore::new(1));
-        let (fired, mut names) = unbounded_channel::<String>();
-        let builder = Entities::<Charger>::builder().shards(1).store(store.clone());
+        let (fired, mut alarms) = unbounded_channel::<Alarm>();
+        let builder = Hosting::<Charger>::on(store.clone()).shards(1);
         let chargers = host(builder.extension(gate.clone()).extension(fired), &node).await;
-        chargers.call("k", "earlier".to_owned()).await.expect("a reply");
+        chargers.call("k", Alarm::Earlier).await.expect("a reply");
 
         // The wake-up for the earlier timer waits behind a call whose commit is going to be refused.
         // Its future is kept, because an entity drops a call that no one waits for, and not polled, because it would try again.
-        let mut charge = pin!(chargers.call("k", "charge".to_owned()));
+        let mut charge = pin!(chargers.call("k", Alarm::Charge));
         assert_eq!((&mut charge).now_or_never(), None);
         clock.skip(HOUR);
         until(async || gauge(&node, "queued_bytes").await > 1_024).await;
         store.claim("charger", 0).await.expect("a claim");
         gate.add_permits(100);
 
-        assert_eq!(names.recv().await.as_deref(), Some("earlier"));
-        chargers.call("k", "later".to_owned()).await.expect("a reply");
-        assert!(names.is_empty());
+        assert_eq!(alarms.recv().await, Some(Alarm::Earlier));
+        chargers.call("k", Alarm::Later).await.expect("a reply");
+        assert!(alarms.is_empty());
     });
 }

@@ -103,8 +103,11 @@ fn a_server_that_demands_tls_and_a_password_works_and_a_wrong_root_or_name_is_re
         };
         let store = store("localhost", "verify-full", "right").expect("settings").with_password(token);
         let node = alone();
-        let refused =
-            on(store.clone()).start_timeout(10 * LONG).host(&node).await.expect_err("it is refused");
+        let refused = on(store.clone())
+            .set(|it| it.start_timeout(10 * LONG))
+            .host(&node)
+            .await
+            .expect_err("it is refused");
         assert!(
             matches!(&refused, HostError::Store(error) if error.to_string().contains("password")),
             "{refused}"

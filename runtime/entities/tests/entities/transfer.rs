@@ -5,29 +5,29 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_entities::Entities;
 use regatta_entities::store::{Postgres, Simulated, Sqlite, Store};
 use regatta_entities::transfer::{export, import};
 
 use super::postgres::Server;
-use super::world::{Do, LONG, Tally, alone, alone_with_clock, host, run, until};
+use super::world::{Do, LONG, Tally, Then, alone, alone_with_clock, host, run, until};
+use crate::kind::Hosting;
 
 const KEYS: [&str; 3] = ["\0", "a\"b\n", "🛒"];
 
 /// Gives each key a count of one, and a timer in an hour.
 async fn fill(store: impl Store) {
     let node = alone();
-    let tallies = host(Entities::<Tally>::builder().shards(2).store(store), &node).await;
+    let tallies = host(Hosting::<Tally>::on(store).shards(2), &node).await;
     for key in (0..300).map(|key| key.to_string()).chain(KEYS.map(str::to_owned)) {
         tallies.call(&key, Do::Add).await.expect("a reply");
-        tallies.call(&key, Do::AddIn("t".into(), Duration::from_secs(3_600))).await.expect("a reply");
+        tallies.call(&key, Do::AddIn(Then::Publish, Duration::from_secs(3_600))).await.expect("a reply");
     }
     node.leave(LONG).await;
 }
 
 async fn has_state_and_timers(store: impl Store) {
     let (node, clock) = alone_with_clock();
-    let tallies = host(Entities::<Tally>::builder().shards(7).store(store), &node).await;
+    let tallies = host(Hosting::<Tally>::on(store).shards(7), &node).await;
     assert_eq!(tallies.call("299", Do::Read).await, Ok(1));
     clock.skip(Duration::from_secs(3_600));
     for key in KEYS {
@@ -48,7 +48,7 @@ fn an_import_has_all_of_an_export_and_takes_nothing_from_a_file_that_does_not_fi
         for (damaged, reason) in [
             (lines[..lines.rfind("{\"count\":303").expect("the end")].to_owned(), "lacks its last line"),
             (lines.replacen("\"count\":1", "\"count\":9", 1), "line 2 has a `state` that differs"),
-            (lines.replace("entities/1", "entities/3"), "this release reads regatta.entities/1"),
+            (lines.replace("entities/2", "entities/3"), "this release reads regatta.entities/1 and /2"),
             (lines.repeat(2), "more follows"),
             (String::new(), "no export"),
         ] {

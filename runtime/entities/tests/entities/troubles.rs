@@ -6,21 +6,23 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use regatta::ClusterClient;
+use regatta_entities::HostError;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, HostError};
 
 use super::world::{
-    Do, LONG, SHORT, Tally, alone, ask, bind, builder, counts, host, identity, run, until, until_concern,
+    Do, LONG, SHORT, Tally, Then, alone, ask, bind, builder, counts, host, identity, run, until,
+    until_concern,
 };
+use crate::kind::Kind;
 
 #[test]
 fn calls_whose_callers_have_given_up_in_the_queue_are_dropped() {
     run(async {
         let identity = identity();
         let node = bind("n0", regatta::Runtime::new(), &identity, 1);
-        let local = host(builder(&Arc::default()).handler_timeout(4 * SHORT), &node).await;
+        let local = host(builder(&Arc::default()).set(|it| it.handler_timeout(4 * SHORT)), &node).await;
         let client = ClusterClient::connect(node.local_addr(), &identity).await.expect("it connects");
-        let remote = Entities::<Tally>::new(client.runtime()).with_timeout(LONG);
+        let remote = Kind::<Tally>::new(client.runtime()).with_timeout(LONG);
         assert_eq!(remote.call("k", Do::Add).await, Ok(1));
 
         let hasty = [&local, &remote].map(|tallies| tallies.with_timeout(SHORT / 4));
@@ -38,7 +40,7 @@ fn a_node_waits_for_a_store_that_is_not_up_yet_and_says_so() {
         let node = alone();
         let store = Arc::<Simulated>::default();
         store.set_away(true);
-        let impatient = builder(&store).start_timeout(Duration::ZERO).host(&node).await;
+        let impatient = builder(&store).set(|it| it.start_timeout(Duration::ZERO)).host(&node).await;
         assert!(matches!(impatient, Err(HostError::Store(_))));
 
         let comes_up = async {
@@ -66,8 +68,10 @@ fn two_clusters_on_one_store_are_named_and_their_reads_and_timers_work() {
     run(async {
         let nodes = [alone(), alone()];
         let store = Arc::default();
-        let both =
-            join_all(nodes.iter().map(|node| host(builder(&store).shards(1).reads_on_lease(), node))).await;
+        let both = join_all(
+            nodes.iter().map(|node| host(builder(&store).shards(1).set(|it| it.reads_on_lease()), node)),
+        )
+        .await;
         for node in &nodes {
             until_concern(node, "nodes outside of this cluster keep claiming entities/tally/0").await;
         }
@@ -77,7 +81,7 @@ fn two_clusters_on_one_store_are_named_and_their_reads_and_timers_work() {
         }
 
         let [mut one, mut other] = nodes.each_ref().map(|node| counts().subscribe(node.runtime()));
-        both[0].call("k", Do::AddIn("t".into(), SHORT)).await.expect("a reply");
+        both[0].call("k", Do::AddIn(Then::Publish, SHORT)).await.expect("a reply");
         assert_eq!(tokio::select! { count = one.recv() => count, count = other.recv() => count }, Some(11));
     });
 }
@@ -86,9 +90,10 @@ fn two_clusters_on_one_store_are_named_and_their_reads_and_timers_work() {
 fn a_failing_timer_and_a_flooded_key_are_named() {
     run(async {
         let node = alone();
-        let builder = builder(&Arc::default()).queued_bytes_max(0).extension(Arc::new(AtomicU64::new(0)));
+        let builder =
+            builder(&Arc::default()).set(|it| it.queued_bytes_max(0)).extension(Arc::new(AtomicU64::new(0)));
         let tallies = host(builder, &node).await;
-        tallies.call("k", Do::AddIn("panic".into(), Duration::ZERO)).await.expect("a reply");
+        tallies.call("k", Do::AddIn(Then::Panic, Duration::ZERO)).await.expect("a reply");
         until_concern(&node, "a timer fails, and is put off: the tally `k` has panicked").await;
 
         let hasty = tallies.with_timeout(SHORT);

@@ -12,8 +12,10 @@ use regatta::topic::Topic;
 use regatta::{Clock, ClusterNode, Identity, Runtime, SystemClock};
 use regatta_console::{Command, Console};
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnTimer, Stop, handlers};
 use serde::{Deserialize, Serialize};
+
+use crate::kind::{Hosting, Kind};
 
 pub(crate) const SHARDS: u32 = 16;
 /// Outlasts any pause of a busy machine.
@@ -101,11 +103,11 @@ impl Clock for Ahead {
     }
 }
 
-pub(crate) fn builder(store: &Arc<Simulated>) -> EntitiesBuilder<Tally> {
-    Entities::builder().shards(SHARDS).store(store.clone())
+pub(crate) fn builder(store: &Arc<Simulated>) -> Hosting<Tally> {
+    Hosting::on(store.clone()).shards(SHARDS)
 }
 
-pub(crate) async fn host<E: Entity>(builder: EntitiesBuilder<E>, node: &ClusterNode) -> Entities<E> {
+pub(crate) async fn host<E: Durable>(builder: Hosting<E>, node: &ClusterNode) -> Kind<E> {
     builder.host(node).await.expect("the node hosts").with_timeout(LONG)
 }
 
@@ -180,9 +182,12 @@ pub(crate) enum Do {
     AddAndPublish,
     /// Adds the `u64` that the builder was given.
     AddExtension,
-    /// Adds when the timer with this name fires. One that is called `panic` does that the first time, and `hang` always.
-    AddIn(String, Duration),
-    Cancel(String),
+    /// Sets the timer `soon`, which adds.
+    AddIn(Then, Duration),
+    /// Sets another timer, which adds and publishes.
+    SetSecond(Duration),
+    SetThird(Duration),
+    CancelSecond,
     Clear,
     Delete,
     /// Replies with the seconds since 1970 instead.
@@ -191,12 +196,35 @@ pub(crate) enum Do {
     Hang(String),
 }
 
-impl Entity for Tally {
-    const KIND: &'static str = "tally";
-    type Call = Do;
-    type Reply = u64;
+/// What a timer does after it has added.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Then {
+    Publish,
+    /// Only the first time. It publishes after that.
+    Panic,
+    Hang,
+}
 
-    async fn call(&mut self, request: Do, ctx: &mut EntityContext<'_>) -> u64 {
+#[derive(Serialize, Deserialize)]
+struct Timer<const NUMBER: u8>(Then);
+
+impl Durable for Tally {
+    const KIND: &str = "tally";
+    type Event = Never;
+}
+
+handlers! {
+    Tally {
+        calls { Do = "do" }
+        timers { Timer<0> = "soon", Timer<1> = "second", Timer<2> = "third" }
+    }
+}
+
+impl Handle<Do> for Tally {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, request: Do, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
         self.count +=
             u64::from(matches!(request, Do::Add | Do::AddAndPanic | Do::AddAndGrow(_) | Do::AddAndPublish));
         match request {
@@ -208,26 +236,36 @@ impl Entity for Tally {
             Do::AddAndGrow(bytes) => self.ballast = "x".repeat(bytes),
             Do::AddAndPublish => ctx.publish(&counts(), &self.count),
             Do::AddExtension => self.count += ctx.extension::<u64>().expect("there is one"),
-            Do::AddIn(name, delay) => ctx.set_timer(&name, delay),
-            Do::Cancel(name) => assert!(ctx.cancel_timer(&name)),
+            Do::AddIn(then, delay) => ctx.set_timer(delay, Timer::<0>(then)),
+            Do::SetSecond(delay) => ctx.set_timer(delay, Timer::<1>(Then::Publish)),
+            Do::SetThird(delay) => ctx.set_timer(delay, Timer::<2>(Then::Publish)),
+            Do::CancelSecond => assert!(ctx.cancel_timer::<Timer<1>>()),
             Do::Clear => *self = Self::default(),
-            Do::Delete => return ctx.delete(self).count,
-            Do::TellTime => return ctx.now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs(),
+            Do::Delete => return Ok(ctx.delete(self).count),
+            Do::TellTime => return Ok(ctx.now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs()),
             Do::Hang(_) => std::future::pending().await,
         }
-        self.count
+        Ok(self.count)
     }
+}
 
-    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
+impl<const NUMBER: u8> OnTimer<Timer<NUMBER>> for Tally {
+    async fn on_timer(
+        &mut self,
+        Timer(then): Timer<NUMBER>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
         self.count += 1;
-        if name == "hang" {
-            std::future::pending::<()>().await;
-        }
-        if name == "panic" {
-            let tries = ctx.extension::<Arc<AtomicU64>>().expect("there is one");
-            assert!(tries.fetch_add(1, Ordering::SeqCst) > 0, "not yet");
+        match then {
+            Then::Publish => {}
+            Then::Panic => {
+                let tries = ctx.extension::<Arc<AtomicU64>>().expect("there is one");
+                assert!(tries.fetch_add(1, Ordering::SeqCst) > 0, "not yet");
+            }
+            Then::Hang => std::future::pending().await,
         }
         ctx.publish(&counts(), &self.count);
+        Ok(())
     }
 }
 

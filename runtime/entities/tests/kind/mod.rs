@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "each test target that includes this module uses a part of it")]
 
+use std::any::Any;
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::time::Duration;
@@ -10,7 +12,9 @@ use regatta::{ClusterNode, Runtime};
 use regatta_entities::store::{SharedStore, Store};
 use regatta_entities::typed::__private::Repeatable;
 use regatta_entities::typed::{Accepts, Callable, Client, Durable, Never, RequestError, Service};
-use regatta_entities::{Entities, EntitiesBuilder, EntityError, HostError};
+use regatta_entities::{
+    Effect, EffectAttempt, Entities, EntitiesBuilder, EntityError, HostError, Projection,
+};
 
 /// A service of one kind, and its store.
 pub(crate) struct Hosting<E> {
@@ -40,9 +44,30 @@ impl<E: Durable> Hosting<E> {
         self.with(|service| service.settings_of(set))
     }
 
-    /// For effects and projections.
     pub(crate) fn with(self, change: impl FnOnce(Service) -> Service) -> Self {
         Self { service: change(self.service), ..self }
+    }
+
+    pub(crate) fn shards(self, shards: u32) -> Self {
+        self.set(move |it| it.shards(shards))
+    }
+
+    pub(crate) fn extension(self, value: impl Any + Send + Sync) -> Self {
+        self.set(|it| it.extension(value))
+    }
+
+    pub(crate) fn effect<F: Effect, R, X: Display>(
+        self,
+        run: impl Fn(F, EffectAttempt) -> R + Send + Sync + 'static,
+    ) -> Self
+    where
+        R: Future<Output = Result<F::Output, X>> + Send + 'static,
+    {
+        self.with(|service| service.effect(run))
+    }
+
+    pub(crate) fn projection<P: Projection<Entity = E>>(self) -> Self {
+        self.with(Service::projection::<P>)
     }
 
     pub(crate) async fn host(self, node: &ClusterNode) -> Result<Kind<E>, HostError> {
@@ -65,7 +90,7 @@ impl<E: Durable> Kind<E> {
         Self::of(Client::new(runtime))
     }
 
-    fn of(client: Client) -> Self {
+    pub(crate) fn of(client: Client) -> Self {
         Self { entities: client.kind(), client }
     }
 

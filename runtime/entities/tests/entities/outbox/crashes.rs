@@ -14,13 +14,15 @@ use regatta::attach::GetHealth;
 use regatta::{ClusterClient, ClusterNode, Identity, Limits, Runtime};
 use regatta_console::Console;
 use regatta_entities::store::Sqlite;
-use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, StoredReply};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnEffect, OnTimer, Stop, handlers};
+use regatta_entities::{Effect, EffectAttempt, EffectError};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use super::wallets::same;
 use crate::entities::world::{LONG, host, identity, run, until, until_ok};
+use crate::kind::{Hosting, Kind};
 
 /// The key whose work ends the process.
 const CULPRIT: &str = "own-parent";
@@ -62,7 +64,7 @@ fn check(test: &'static str, fatal: Order) {
 
         // Nothing restarts the node from here on, so it does not die again.
         let client = until_ok(async || node.connect(&identity).await).await;
-        let folders = Entities::<Folder>::new(client.runtime()).with_timeout(LONG);
+        let folders = Kind::<Folder>::new(client.runtime()).with_timeout(LONG);
         until_ok(async || same("a finding", has_finding(&client).await, true)).await;
         for key in 0..HEALTHY_KEYS {
             let handled = async || folders.call(&key.to_string(), Order::Read).await;
@@ -172,7 +174,7 @@ async fn serve(fatal: Order) {
     fs::write("address", node.local_addr().expect("it runs").to_string()).expect("it is written");
 
     let store = Sqlite::open("folders.db").expect("it opens");
-    let folders = host(Entities::<Folder>::builder().shards(4).store(store).effect(scan), &node).await;
+    let folders = host(Hosting::<Folder>::on(store).shards(4).effect(scan), &node).await;
     folders.call_once("admin", "only once", Order::Begin(fatal.into())).await.expect("a reply");
     std::future::pending::<()>().await;
 }
@@ -191,40 +193,61 @@ enum Order {
     RequestEffect,
 }
 
-impl Entity for Folder {
-    const KIND: &'static str = "folder";
-    type Call = Order;
-    type Reply = u64;
+impl Durable for Folder {
+    const KIND: &str = "folder";
+    type Event = Never;
+}
 
-    async fn call(&mut self, order: Order, ctx: &mut EntityContext<'_>) -> u64 {
+handlers! {
+    Folder {
+        calls { Order = "order" }
+        effects { Scan }
+        timers { Scan = "scan" }
+    }
+}
+
+impl Handle<Order> for Folder {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, order: Order, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
         match order {
-            Order::Read => return self.0,
+            Order::Read => return Ok(self.0),
             Order::Begin(fatal) => {
-                ctx.send::<Self>(CULPRIT, *fatal);
+                ctx.send(Self::at(CULPRIT), *fatal);
                 for key in 0..HEALTHY_KEYS {
-                    ctx.send::<Self>(&key.to_string(), Order::SetTimer);
-                    ctx.send::<Self>(&key.to_string(), Order::RequestEffect);
+                    ctx.send(Self::at(&key.to_string()), Order::SetTimer);
+                    ctx.send(Self::at(&key.to_string()), Order::RequestEffect);
                 }
             }
             Order::Abort => abort(),
-            Order::SetTimer => ctx.set_timer("scan", Duration::ZERO),
+            Order::SetTimer => ctx.set_timer(Duration::ZERO, Scan),
             Order::RequestEffect => ctx.effect(Scan),
         }
         self.0 += 1;
-        self.0
+        Ok(self.0)
     }
+}
 
-    async fn timer(&mut self, _: &str, ctx: &mut EntityContext<'_>) {
+impl OnTimer<Scan> for Folder {
+    async fn on_timer(&mut self, _: Scan, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
         if ctx.key() == CULPRIT {
             abort();
         }
         self.0 += 1;
+        Ok(())
     }
+}
 
-    async fn reply(&mut self, reply: &StoredReply, _: &mut EntityContext<'_>) {
-        if let Some((Scan, Ok(()))) = reply.of_effect() {
-            self.0 += 1;
-        }
+impl OnEffect<Scan> for Folder {
+    async fn on_effect(
+        &mut self,
+        _: Scan,
+        result: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        self.0 += u64::from(result.is_ok());
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use regatta_console::{Command, Console};
 use regatta_entities::store::{Postgres, Sql};
-use regatta_entities::{EffectAttempt, Entities, Projection};
+use regatta_entities::{EffectAttempt, Projection};
 
 use super::wallets::{
     Balances, Changed, Load, Mail, Order, SHARDS, Wallet, same, states, until_balanced, until_projected,
@@ -15,6 +15,7 @@ use super::wallets::{
 use crate::entities::cluster::{Cluster, Notes, Program, serve};
 use crate::entities::postgres::Server;
 use crate::entities::world::{LONG, run_within, until, until_ok};
+use crate::kind::{Hosting, Kind};
 
 const TEST: &str = "entities::outbox::erasure::after_an_erasure_a_dump_has_no_trace_of_the_name";
 /// The key, and a part of all that it stores.
@@ -24,7 +25,8 @@ const NAME: &str = "Zaphod-Beeblebrox";
 #[ignore = "needs PostgreSQL"]
 fn after_an_erasure_a_dump_has_no_trace_of_the_name() {
     let is_node = serve(async |node, store| {
-        let wallets = Entities::builder().shards(SHARDS).store(store).message_attempts(1).effect(hang);
+        let wallets =
+            Hosting::<Wallet>::on(store).shards(SHARDS).set(|it| it.message_attempts(1)).effect(hang);
         wallets.projection::<Balances<1>>().projection::<Names>().host(node).await.map(drop)
     });
     if !is_node {
@@ -35,7 +37,7 @@ fn after_an_erasure_a_dump_has_no_trace_of_the_name() {
 async fn check() {
     let cluster = Cluster::start(Program { test: TEST, kind: "wallet", shards: SHARDS as usize }).await;
     let store = Postgres::new(&cluster.database.url()).expect("settings");
-    let wallets = Entities::<Wallet>::new(cluster.client.runtime()).with_timeout(LONG);
+    let wallets = Kind::<Wallet>::new(cluster.client.runtime()).with_timeout(LONG);
     let load = Load::start(&wallets, "load");
 
     leave_traces(&cluster, &wallets).await;
@@ -69,7 +71,7 @@ async fn check() {
 }
 
 /// Puts the name into each place that can have it.
-async fn leave_traces(cluster: &Cluster, wallets: &Entities<Wallet>) {
+async fn leave_traces(cluster: &Cluster, wallets: &Kind<Wallet>) {
     let text = || format!("for {NAME}");
     let orders = [
         Order::SetName(text()),

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
-use regatta::server::Message;
+use regatta_entities::Cause;
 use regatta_entities::store::{Postgres, Sqlite, Store};
-use regatta_entities::{Cause, Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 
-use super::wallets::{Balances, Order, balances, same};
+use super::wallets::{Balances, Order, balances, same, wallets_on};
 use crate::entities::postgres::Server;
 use crate::entities::world::{LONG, alone, host, run, until_ok};
+use crate::kind::Hosting;
 
 /// `released` shows the same for an id that a release has stored.
 #[test]
@@ -21,14 +22,12 @@ fn a_request_that_is_repeated_through_another_build_gets_its_first_reply() {
 
     run(async {
         let node = alone();
-        let old =
-            host(Entities::<Till<OldPay>>::builder().shards(1).store(store.clone()).outbox(), &node).await;
+        let old = host(Hosting::<Till<OldPay>>::on(store.clone()).shards(1), &node).await;
         assert_eq!(old.call_once("ann", "order-1", OldPay { cents: 30 }).await, Ok(1));
         node.leave(LONG).await;
 
         let node = alone();
-        let new =
-            host(Entities::<Till<NewPay>>::builder().shards(1).store(store.clone()).outbox(), &node).await;
+        let new = host(Hosting::<Till<NewPay>>::on(store.clone()).shards(1), &node).await;
         assert_eq!(new.call_once("ann", "order-1", new_pay(30, None)).await, Ok(1));
         for other in [new_pay(31, None), new_pay(30, Some("a gift"))] {
             let error = new.call_once("ann", "order-1", other).await.expect_err("the request differs");
@@ -42,7 +41,7 @@ fn a_request_that_is_repeated_through_another_build_gets_its_first_reply() {
         node.leave(LONG).await;
 
         let node = alone();
-        let old = host(Entities::<Till<OldPay>>::builder().shards(1).store(store).outbox(), &node).await;
+        let old = host(Hosting::<Till<OldPay>>::on(store).shards(1), &node).await;
         assert_eq!(old.call_once("ann", "order-2", OldPay { cents: 40 }).await, Ok(2));
         assert_eq!(old.call("ann", OldPay { cents: 50 }).await, Ok(3));
     });
@@ -63,7 +62,7 @@ fn keys_with_a_zero_byte_keep_their_own_rows_in_postgres() {
 
 async fn keys_stay_apart(store: impl Store + Clone) {
     let node = alone();
-    let builder = Entities::builder().shards(2).store(store.clone());
+    let builder = wallets_on(store.clone()).shards(2);
     let wallets = host(builder.projection::<Balances<1>>(), &node).await;
 
     // A zero byte, and what it could be cut to, replaced by or escaped as.
@@ -101,13 +100,26 @@ impl<P> Default for Till<P> {
     }
 }
 
-impl<P: Message> Entity for Till<P> {
-    const KIND: &'static str = "till";
-    type Call = P;
-    type Reply = u64;
+macro_rules! till {
+    ($pay:ident) => {
+        impl Durable for Till<$pay> {
+            const KIND: &str = "till";
+            type Event = Never;
+        }
 
-    async fn call(&mut self, _: P, _: &mut EntityContext<'_>) -> u64 {
-        self.0 += 1;
-        self.0
-    }
+        handlers! { Till<$pay> { calls { $pay = "pay" } } }
+
+        impl Handle<$pay> for Till<$pay> {
+            type Reply = u64;
+            type Error = Never;
+
+            async fn handle(&mut self, _: $pay, _: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
+                self.0 += 1;
+                Ok(self.0)
+            }
+        }
+    };
 }
+
+till!(OldPay);
+till!(NewPay);

@@ -5,18 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use regatta_entities::Projection;
 use regatta_entities::store::{
     Commit, Epoch, Opened, OutboxStore, Postgres, Row, Span, Sql, Sqlite, Store, StoreError, StoreFuture,
     Write,
 };
-use regatta_entities::{Emits, Entities, Entity, EntityContext, Projection};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::locks::session;
-use super::wallets::{Order, Wallet, same};
+use super::wallets::{Order, Wallet, same, wallets_on};
 use crate::entities::postgres::Server;
 use crate::entities::world::{SHORT, alone, host, run, until_concern, until_ok};
+use crate::kind::Hosting;
 
 #[test]
 fn calls_are_answered_between_the_steps_of_a_slow_projection_in_sqlite() {
@@ -27,8 +29,7 @@ fn calls_are_answered_between_the_steps_of_a_slow_projection_in_sqlite() {
 
     run(async {
         let node = alone();
-        let firms =
-            host(Entities::builder().shards(1).store(store.clone()).projection::<Items>(), &node).await;
+        let firms = host(Hosting::<Firm>::on(store.clone()).shards(1).projection::<Items>(), &node).await;
         let applied = async || {
             let query = Sql::new("SELECT events FROM progress");
             firms.tables::<Items>(store.clone()).fetch::<Progress>(query).await.expect("it answers")[0].events
@@ -65,8 +66,8 @@ fn a_burst_of_messages_is_committed_in_batches_of_bounded_rows() {
         let counts = Arc::<Counts>::default();
         let postgres = with_unhosted_wallets(&server).await;
         let store = Gathering { postgres, payrolls: FIRMS, counts: counts.clone() };
-        let builder = Entities::<Firm>::builder().shards(4).store(store).extension(counts.clone());
-        let firms = host(builder.outbox(), &node).await;
+        let builder = Hosting::<Firm>::on(store).shards(4).extension(counts.clone());
+        let firms = host(builder, &node).await;
 
         firms.call("bank", Work::Announce { firms: FIRMS, wallets: WALLETS }).await.expect("a reply");
         firms.call("other", Work::Emit(0)).await.expect("a reply");
@@ -88,7 +89,7 @@ fn a_locked_message_holds_up_only_its_own_key() {
     run(async {
         let node = alone();
         let store = with_unhosted_wallets(&server).await;
-        let firms = host(Entities::<Firm>::builder().shards(1).store(store.clone()).outbox(), &node).await;
+        let firms = host(Hosting::<Firm>::on(store.clone()).shards(1), &node).await;
         firms.call("mill", Work::Payroll(1)).await.expect("a reply");
 
         let other = session(&server.url()).await;
@@ -96,7 +97,7 @@ fn a_locked_message_holds_up_only_its_own_key() {
         firms.call("mill", Work::Payroll(3)).await.expect("a reply");
 
         // They share one shard. The first wallet has the locked message, and one behind it.
-        let wallets = host(Entities::<Wallet>::builder().shards(1).store(store).outbox(), &node).await;
+        let wallets = host(wallets_on(store).shards(1), &node).await;
         until_concern(&node, "the wallet `0` cannot be committed: another session has locked its row").await;
         for round in 1..=3 {
             for key in ["1", "2"] {
@@ -135,30 +136,33 @@ enum Work {
     Announce { firms: usize, wallets: usize },
 }
 
-impl Entity for Firm {
-    const KIND: &'static str = "firm";
-    type Call = Work;
-    type Reply = ();
+impl Durable for Firm {
+    const KIND: &str = "firm";
+    type Event = u32;
+}
 
-    async fn call(&mut self, work: Work, ctx: &mut EntityContext<'_>) {
+handlers! { Firm { calls { Work = "work" } } }
+
+impl Handle<Work> for Firm {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, work: Work, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         self.0 += 1;
         match work {
-            Work::Emit(events) => (0..events).for_each(|item| ctx.emit::<Self>(item)),
+            Work::Emit(events) => (0..events).for_each(|item| ctx.emit(item)),
             Work::Payroll(wallets) => {
-                (0..wallets).for_each(|wallet| ctx.send::<Wallet>(&wallet.to_string(), Order::Credit(1)));
+                (0..wallets).for_each(|wallet| ctx.send(Wallet::at(&wallet.to_string()), Order::Credit(1)));
                 if let Some(counts) = ctx.extension::<Arc<Counts>>() {
                     counts.payrolls.fetch_add(1, Ordering::SeqCst);
                 }
             }
             Work::Announce { firms, wallets } => {
-                (0..firms).for_each(|firm| ctx.send::<Self>(&firm.to_string(), Work::Payroll(wallets)));
+                (0..firms).for_each(|firm| ctx.send(Self::at(&firm.to_string()), Work::Payroll(wallets)));
             }
         }
+        Ok(())
     }
-}
-
-impl Emits for Firm {
-    type Event = u32;
 }
 
 /// Each event reads a large table that lacks an index.

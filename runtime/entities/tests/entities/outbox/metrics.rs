@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_entities::store::{Simulated, Sql};
-use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, Projection, StoredReply};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnEffect, Stop, handlers};
+use regatta_entities::{Effect, EffectAttempt, EffectError, Projection};
 use serde::{Deserialize, Serialize};
 
-use super::wallets::{Changed, Wallet};
+use super::wallets::{Changed, Wallet, wallets_on};
 use crate::entities::world::{Metrics, alone, alone_with_clock, ask, host, run, until};
+use crate::kind::Hosting;
 
 #[derive(Serialize, Deserialize)]
 struct Charge;
@@ -24,22 +26,42 @@ struct Order {
     has_result: bool,
 }
 
-impl Entity for Order {
-    const KIND: &'static str = "order";
-    /// Whether to request the effect.
-    type Call = bool;
-    /// Whether the effect has its result.
-    type Reply = bool;
+/// Whether to request the effect. The reply is whether the effect has its result.
+type Charges = bool;
 
-    async fn call(&mut self, charges: bool, ctx: &mut EntityContext<'_>) -> bool {
+impl Durable for Order {
+    const KIND: &str = "order";
+    type Event = Never;
+}
+
+handlers! {
+    Order {
+        calls { Charges = "charge" }
+        effects { Charge }
+    }
+}
+
+impl Handle<Charges> for Order {
+    type Reply = bool;
+    type Error = Never;
+
+    async fn handle(&mut self, charges: Charges, ctx: &mut Context<'_, Self>) -> Result<bool, Stop<Never>> {
         if charges {
             ctx.effect(Charge);
         }
-        self.has_result
+        Ok(self.has_result)
     }
+}
 
-    async fn reply(&mut self, reply: &StoredReply, _: &mut EntityContext<'_>) {
-        self.has_result = reply.of_effect::<Charge>().is_some();
+impl OnEffect<Charge> for Order {
+    async fn on_effect(
+        &mut self,
+        _: Charge,
+        _: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        self.has_result = true;
+        Ok(())
     }
 }
 
@@ -56,7 +78,7 @@ fn counts(metrics: &Metrics) -> [u64; 2] {
 async fn counts_after_deadline(is_paused: bool) -> [u64; 2] {
     let (node, clock) = alone_with_clock();
     let metrics = Metrics::of(&node);
-    let builder = Entities::<Order>::builder().shards(1).store(Arc::<Simulated>::default());
+    let builder = Hosting::<Order>::on(Arc::<Simulated>::default()).shards(1);
     let builder = builder.effect(|_: Charge, attempt: EffectAttempt| async move {
         attempt.retry_after(Duration::from_secs(60));
         Err::<(), _>("try later".to_owned())
@@ -110,7 +132,7 @@ fn a_transaction_of_a_projection_that_fails_is_one_error_of_the_store() {
         let node = alone();
         let metrics = Metrics::of(&node);
         let store = Arc::<Simulated>::default();
-        let builder = Entities::builder().shards(1).store(store.clone()).projection::<BuiltOnce>();
+        let builder = wallets_on(store.clone()).shards(1).projection::<BuiltOnce>();
         let tables = host(builder, &node).await.tables::<BuiltOnce>(store);
         tables.wait_for_key("ann").await.expect("it is built");
         assert_eq!(metrics.total("store_errors"), 0);

@@ -4,14 +4,16 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, select_all};
 use regatta::ClusterNode;
+use regatta_entities::Projection;
 use regatta_entities::store::{OutboxStore, Postgres, SharedStore, Span, Sql, Sqlite, Store, Table, Upsert};
-use regatta_entities::{Emits, Entities, Entity, EntityContext, Projection};
+use regatta_entities::typed::{Callable, Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::entities::postgres::Server;
 use crate::entities::stores::session;
 use crate::entities::world::{Metrics, SHORT, alone, host, run, until_concern};
+use crate::kind::{Hosting, Kind};
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -47,9 +49,9 @@ fn compare_beside(trouble: &str, work: Work, keys: u32) {
     run(async {
         let node = alone();
         let store = connect(&server);
-        let troubled = offices::<TROUBLED>(&node, store.clone()).await;
-        let healthy = offices::<HEALTHY>(&node, store).await;
-        let control = offices::<CONTROL>(&node, connect(&server)).await;
+        let troubled = offices::<Troubled>(&node, store.clone()).await;
+        let healthy = offices::<Healthy>(&node, store).await;
+        let control = offices::<Control>(&node, connect(&server)).await;
         let admin = session(&server).await;
         admin.batch_execute(trouble).await.expect("SQL");
 
@@ -85,7 +87,7 @@ fn compare_beside(trouble: &str, work: Work, keys: u32) {
 }
 
 /// The key is new, so the call needs a load and a commit.
-async fn time_of_call<const KIND: usize>(offices: &Entities<Office<KIND>>, key: u32) -> Duration {
+async fn time_of_call<E: Callable<Work, Error = Never>>(offices: &Kind<E>, key: u32) -> Duration {
     sleep(Duration::from_millis(10)).await;
     let begun = Instant::now();
     offices.call(&key.to_string(), Work::Count).await.expect("a reply");
@@ -143,7 +145,7 @@ fn a_failing_row_of_sqlite_fails_only_its_key() {
 
 async fn fails_only_seven(store: impl Store) {
     let node = alone();
-    let offices = offices::<TROUBLED>(&node, store).await;
+    let offices = offices::<Troubled>(&node, store).await;
     let hasty = offices.with_timeout(SHORT);
     let others = join_all((10..40).map(async |key| offices.call(&key.to_string(), Work::Count).await));
 
@@ -243,7 +245,7 @@ fn upserts_that_are_valid_only_in_their_turn_do_not_stop_a_projection() {
 /// Two people move in turns to the one free desk of three, and the projection follows.
 async fn follows_moves(store: SharedStore, moves: i64) -> ClusterNode {
     let node = alone();
-    let offices = host(Entities::builder().shards(1).store(store.clone()).projection::<Desks>(), &node).await;
+    let offices = host(Hosting::<Healthy>::on(store.clone()).shards(1).projection::<Desks>(), &node).await;
     let desks = offices.tables::<Desks>(store);
     desks.wait_for_key("k").await.expect("the tables are built");
 
@@ -260,15 +262,15 @@ fn connect(server: &Server) -> Postgres {
 }
 
 /// Returns when the one shard is open.
-async fn offices<const KIND: usize>(node: &ClusterNode, store: impl Store) -> Entities<Office<KIND>> {
-    let offices = host(Entities::builder().shards(1).store(store).outbox(), node).await;
+async fn offices<E: Callable<Work, Error = Never>>(node: &ClusterNode, store: impl Store) -> Kind<E> {
+    let offices = host(Hosting::<E>::on(store).shards(1), node).await;
     offices.call("first", Work::Count).await.expect("a reply");
     offices
 }
 
-const TROUBLED: usize = 0;
-const HEALTHY: usize = 1;
-const CONTROL: usize = 2;
+type Troubled = Office<0>;
+type Healthy = Office<1>;
+type Control = Office<2>;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Office<const KIND: usize> {
@@ -285,32 +287,42 @@ enum Work {
     Move(Vec<(i64, i64)>),
 }
 
-impl<const KIND: usize> Entity for Office<KIND> {
-    const KIND: &'static str = ["troubled", "healthy", "control"][KIND];
-    type Call = Work;
-    type Reply = u64;
-
-    async fn call(&mut self, work: Work, ctx: &mut EntityContext<'_>) -> u64 {
-        match work {
-            Work::Count => {}
-            Work::Hold(bytes) => self.ballast = "x".repeat(bytes),
-            Work::Move(moves) => moves.into_iter().for_each(|event| ctx.emit::<Self>(event)),
+macro_rules! office {
+    ($office:ident, $kind:literal) => {
+        impl Durable for $office {
+            const KIND: &str = $kind;
+            type Event = (i64, i64);
         }
-        self.calls += 1;
-        self.calls
-    }
+
+        handlers! { $office { calls { Work = "work" } } }
+
+        impl Handle<Work> for $office {
+            type Reply = u64;
+            type Error = Never;
+
+            async fn handle(&mut self, work: Work, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
+                match work {
+                    Work::Count => {}
+                    Work::Hold(bytes) => self.ballast = "x".repeat(bytes),
+                    Work::Move(moves) => moves.into_iter().for_each(|event| ctx.emit(event)),
+                }
+                self.calls += 1;
+                Ok(self.calls)
+            }
+        }
+    };
 }
 
-impl<const KIND: usize> Emits for Office<KIND> {
-    type Event = (i64, i64);
-}
+office!(Troubled, "troubled");
+office!(Healthy, "healthy");
+office!(Control, "control");
 
 /// It names its table, so it also keeps a copy of its checkpoint.
 struct Desks;
 
 impl Projection for Desks {
     const NAME: &'static str = "desks";
-    type Entity = Office<HEALTHY>;
+    type Entity = Healthy;
 
     fn reset() -> Vec<Sql> {
         let create = "CREATE TABLE desks (who bigint PRIMARY KEY, desk bigint UNIQUE)";

@@ -3,19 +3,20 @@
 use std::sync::{Arc, Once};
 
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 
 use crate::entities::world::{Do, Tally, alone, builder, host, run, until, until_concern};
+use crate::kind::Hosting;
 
 #[test]
 fn a_message_takes_effect_once_although_the_store_fails_at_the_next() {
     run(async {
         let node = alone();
         let store = Arc::<Simulated>::default();
-        let relays = Entities::<Relay>::builder().shards(1).store(store.clone()).outbox();
+        let relays = Hosting::<Relay>::on(store.clone()).shards(1);
         let relays = host(relays.extension((store.clone(), Once::new())), &node).await;
-        let tallies = host(builder(&store).outbox(), &node).await;
+        let tallies = host(builder(&store), &node).await;
 
         relays.call("sender", Step::SendBoth).await.expect("a reply");
         until_concern(&node, "the simulated store is away").await;
@@ -39,25 +40,31 @@ enum Step {
     Forward,
 }
 
-impl Entity for Relay {
-    const KIND: &'static str = "relay";
-    type Call = Step;
-    type Reply = u64;
+impl Durable for Relay {
+    const KIND: &str = "relay";
+    type Event = Never;
+}
 
-    async fn call(&mut self, step: Step, ctx: &mut EntityContext<'_>) -> u64 {
+handlers! { Relay { calls { Step = "step" } } }
+
+impl Handle<Step> for Relay {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, step: Step, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
         match step {
             Step::Read => {}
             Step::SendBoth => {
-                ctx.send::<Self>("receiver", Step::Add);
-                ctx.send::<Self>("receiver", Step::Forward);
+                ctx.send(Self::at("receiver"), Step::Add);
+                ctx.send(Self::at("receiver"), Step::Forward);
             }
             Step::Add => self.0 += 1,
             Step::Forward => {
                 let (store, outage) = ctx.extension::<(Arc<Simulated>, Once)>().expect("there is one");
                 outage.call_once(|| store.set_away(true));
-                ctx.send::<Tally>("k", Do::Add);
+                ctx.send(Tally::at("k"), Do::Add);
             }
         }
-        self.0
+        Ok(self.0)
     }
 }

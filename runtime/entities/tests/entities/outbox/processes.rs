@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use regatta::Runtime;
-use regatta_entities::Entities;
 use regatta_entities::store::Postgres;
+use regatta_entities::typed::{Callable, Never};
 use regatta_harness::behaviour::Random;
 use rustix::process::Signal;
 use tokio::time::sleep;
@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use crate::bank::{self, Account, Order, Readers};
 use crate::entities::cluster::{Cluster, Program, serve};
 use crate::entities::world::run_within;
+use crate::kind::{Hosting, Kind};
 
 const TEST: &str = "entities::outbox::processes::twenty_restarts_and_faults_keep_the_books";
 const SHARDS: u32 = 30;
@@ -26,8 +27,8 @@ const ACCOUNTS: u64 = 8;
 #[ignore = "needs PostgreSQL, and takes two minutes"]
 fn twenty_restarts_and_faults_keep_the_books() {
     let is_node = serve(async |node, store| {
-        let giros = Entities::builder().shards(SHARDS).store(store.clone());
-        bank::host(node, giros, Entities::builder().shards(7).store(store)).await
+        let giros = Hosting::on(store.clone()).shards(SHARDS);
+        bank::host(node, giros, Hosting::on(store).shards(7)).await
     });
     if !is_node {
         run_within(Duration::from_secs(560), check());
@@ -81,8 +82,11 @@ async fn check() {
 }
 
 /// Only this payer uses the account, so it knows the one right reply to each call. Returns the number of its transfers.
-async fn pay<const IS_SAVINGS: bool>(runtime: Runtime, account: u64, is_over: Arc<AtomicBool>) -> u64 {
-    let accounts = Entities::<Account<IS_SAVINGS>>::new(&runtime);
+async fn pay<const IS_SAVINGS: bool>(runtime: Runtime, account: u64, is_over: Arc<AtomicBool>) -> u64
+where
+    Account<IS_SAVINGS>: Callable<Order, Reply = u64, Error = Never>,
+{
+    let accounts = Kind::<Account<IS_SAVINGS>>::new(&runtime);
     let mut count = 0;
     while !is_over.load(Relaxed) {
         let id = format!("transfer {count}");

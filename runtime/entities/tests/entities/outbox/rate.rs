@@ -5,14 +5,16 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use regatta_entities::store::Postgres;
-use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, Rate, StoredReply};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnEffect, Service, Stop, handlers};
+use regatta_entities::{Effect, EffectAttempt, EffectError, Rate};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::wallets::{Load, SHARDS, Wallet, states, until_balanced};
+use super::wallets::{Load, SHARDS, Wallet, mail, states, until_balanced};
 use crate::entities::cluster::{Cluster, Notes, Program, serve};
 use crate::entities::world::{LONG, run_within, until, until_ok};
+use crate::kind::Kind;
 
 const TEST: &str = "entities::outbox::rate::a_rate_holds_through_kills_and_a_new_node_and_nothing_is_parked";
 const PER_SECOND: usize = 10;
@@ -26,8 +28,8 @@ const READERS: usize = 24;
 #[ignore = "needs PostgreSQL"]
 fn a_rate_holds_through_kills_and_a_new_node_and_nothing_is_parked() {
     let is_node = serve(async |node, store| {
-        Entities::<Wallet>::builder().shards(4).store(store.clone()).outbox().host(node).await?;
-        Entities::<Reader>::builder().shards(SHARDS).store(store).effect(post).host(node).await.map(drop)
+        let service = Service::new().effect(mail).effect(post).settings_of::<Wallet>(|it| it.shards(4));
+        service.settings_of::<Reader>(|it| it.shards(SHARDS)).host(node, store).await.map(drop)
     });
     if !is_node {
         run_within(Duration::from_secs(400), check());
@@ -38,8 +40,8 @@ async fn check() {
     let mut cluster = Cluster::start(Program { test: TEST, kind: "reader", shards: SHARDS as usize }).await;
     let store = Postgres::new(&cluster.database.url()).expect("settings");
     let notes = cluster.notes();
-    let wallets = Entities::<Wallet>::new(cluster.client.runtime());
-    let readers = Entities::<Reader>::new(cluster.client.runtime()).with_timeout(LONG);
+    let wallets = Kind::<Wallet>::new(cluster.client.runtime());
+    let readers = Kind::<Reader>::new(cluster.client.runtime()).with_timeout(LONG);
 
     let load = Load::start(&wallets, "load");
     subscribe_all(&readers, true).await;
@@ -80,7 +82,7 @@ async fn check() {
     assert!(most <= PER_SECOND + SLACK, "{most} attempts in one second");
 }
 
-async fn subscribe_all(readers: &Entities<Reader>, is_subscribed: bool) {
+async fn subscribe_all(readers: &Kind<Reader>, is_subscribed: bool) {
     for reader in 0..READERS {
         readers.call(&reader.to_string(), is_subscribed).await.expect("a reply");
     }
@@ -100,27 +102,52 @@ struct Reader {
     received: usize,
 }
 
-impl Entity for Reader {
-    const KIND: &'static str = "reader";
-    /// Whether it is subscribed.
-    type Call = bool;
-    type Reply = ();
+type IsSubscribed = bool;
 
-    async fn call(&mut self, is_subscribed: bool, ctx: &mut EntityContext<'_>) {
+impl Durable for Reader {
+    const KIND: &str = "reader";
+    type Event = Never;
+}
+
+handlers! {
+    Reader {
+        calls { IsSubscribed = "subscribe" }
+        effects { Letter }
+    }
+}
+
+impl Handle<IsSubscribed> for Reader {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        is_subscribed: IsSubscribed,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Stop<Never>> {
         self.is_subscribed = is_subscribed;
         self.request_next(ctx);
+        Ok(())
     }
+}
 
-    async fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) {
-        if let Some((Letter, Ok(()))) = reply.of_effect() {
+impl OnEffect<Letter> for Reader {
+    async fn on_effect(
+        &mut self,
+        _: Letter,
+        result: Result<(), EffectError>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        if result.is_ok() {
             self.received += 1;
             self.request_next(ctx);
         }
+        Ok(())
     }
 }
 
 impl Reader {
-    fn request_next(&mut self, ctx: &mut EntityContext<'_>) {
+    fn request_next(&mut self, ctx: &mut Context<'_, Self>) {
         if self.is_subscribed {
             self.requested += 1;
             ctx.effect(Letter);

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use regatta::ClusterNode;
+use regatta_entities::Projection;
 use regatta_entities::store::{OutboxStore, Postgres, Sql, Store};
-use regatta_entities::{Entities, Projection};
 
-use super::wallets::{Changed, Order, Wallet, same};
+use super::wallets::{Changed, Order, Wallet, same, wallets_on};
 use crate::entities::postgres::Server;
 use crate::entities::world::{LONG, alone, host, run, until_ok};
+use crate::kind::Kind;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -67,14 +68,14 @@ fn start_server() -> Server {
 struct Shop {
     node: ClusterNode,
     store: Postgres,
-    wallets: Entities<Wallet>,
+    wallets: Kind<Wallet>,
 }
 
 impl Shop {
     async fn start(url: &str) -> Self {
         let node = alone();
         let store = Postgres::new(url).expect("settings");
-        let builder = Entities::builder().shards(4).store(store.clone()).projection::<Totals>();
+        let builder = wallets_on(store.clone()).shards(4).projection::<Totals>();
         Self { wallets: host(builder, &node).await, node, store }
     }
 

@@ -3,12 +3,12 @@
 use regatta::cluster::{AuditLog, IssueOptions, Role};
 use regatta::{ClusterCa, ClusterClient, ClusterNode, Runtime};
 use regatta_console::{Command, Console};
-use regatta_entities::Entities;
 use regatta_entities::store::Sqlite;
 use tempfile::TempDir;
 
-use super::wallets::{Order, Wallet};
+use super::wallets::{Order, Wallet, wallets_on};
 use crate::entities::world::{LONG, SHORT, host, run, until_ok};
+use crate::kind::Kind;
 
 #[test]
 fn payloads_cancellations_and_erasures_need_their_rights_and_are_audited() {
@@ -74,7 +74,7 @@ fn a_program_that_may_call_and_scan_entities_needs_another_right_to_erase_them()
         .await;
 
         let web = shop.connect(Role::Node, "web").await;
-        let wallets = Entities::<Wallet>::new(web.runtime()).with_timeout(LONG);
+        let wallets = Kind::<Wallet>::new(web.runtime()).with_timeout(LONG);
         wallets.scan("", 1).await.expect("it may scan");
         until_ok(async || {
             let error =
@@ -85,7 +85,7 @@ fn a_program_that_may_call_and_scan_entities_needs_another_right_to_erase_them()
         assert_eq!(wallets.call("ann", Order::Read).await, Ok(CENTS));
 
         let privacy = shop.connect(Role::Node, "privacy").await;
-        Entities::<Wallet>::new(privacy.runtime()).with_timeout(LONG).erase("ann").await.expect("it may");
+        Kind::<Wallet>::new(privacy.runtime()).with_timeout(LONG).erase("ann").await.expect("it may");
         assert_eq!(wallets.call("ann", Order::Read).await, Ok(0));
     });
 }
@@ -93,7 +93,7 @@ fn a_program_that_may_call_and_scan_entities_needs_another_right_to_erase_them()
 /// A node with an ACL and an audit log, on which `ann` has a wallet.
 struct Shop {
     node: ClusterNode,
-    wallets: Entities<Wallet>,
+    wallets: Kind<Wallet>,
     ca: ClusterCa,
     folder: TempDir,
 }
@@ -110,7 +110,7 @@ impl Shop {
             .expect("it starts");
 
         let store = Sqlite::open(folder.path().join("wallets.db")).expect("it opens");
-        let wallets = host(Entities::builder().shards(1).store(store).outbox(), &node).await;
+        let wallets = host(wallets_on(store).shards(1), &node).await;
         wallets.call("ann", Order::Credit(CENTS)).await.expect("a reply");
         Self { node, wallets, ca, folder }
     }

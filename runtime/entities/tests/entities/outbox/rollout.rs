@@ -6,14 +6,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta::ClusterNode;
+use regatta_entities::HostError;
 use regatta_entities::store::Postgres;
-use regatta_entities::{Entities, HostError};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::wallets::{Balances, Load, SHARDS, Wallet, balances, states, until_balanced, until_projected};
+use super::wallets::{
+    Balances, Load, SHARDS, Wallet, balances, states, until_balanced, until_projected, wallets_on,
+};
 use crate::entities::cluster::{Cluster, Notes, Program, serve};
 use crate::entities::world::{run_within, until, until_ok};
+use crate::kind::Kind;
 
 const TEST: &str = "entities::outbox::rollout::no_query_fails_or_lacks_a_row_in_an_upgrade_and_its_rollback";
 
@@ -32,7 +35,7 @@ fn no_query_fails_or_lacks_a_row_in_an_upgrade_and_its_rollback() {
 async fn check() {
     let mut cluster = Cluster::start(Program { test: TEST, kind: "wallet", shards: SHARDS as usize }).await;
     let store = Postgres::new(&cluster.database.url()).expect("settings");
-    let wallets = Entities::<Wallet>::new(cluster.client.runtime());
+    let wallets = Kind::<Wallet>::new(cluster.client.runtime());
 
     let load = Load::start(&wallets, "upgrade");
     roll(&mut cluster, &wallets, 2).await;
@@ -53,7 +56,7 @@ async fn check() {
 }
 
 /// Replaces one node after the other by the build with this version.
-async fn roll(cluster: &mut Cluster, wallets: &Entities<Wallet>, version: u32) {
+async fn roll(cluster: &mut Cluster, wallets: &Kind<Wallet>, version: u32) {
     let notes = cluster.notes();
     notes.add(VERSIONS, &version.to_string());
 
@@ -75,7 +78,7 @@ async fn roll(cluster: &mut Cluster, wallets: &Entities<Wallet>, version: u32) {
 
 async fn host<const VERSION: u32>(node: &ClusterNode, store: Postgres) -> Result<(), HostError> {
     let owners = BTreeSet::from_iter(Notes::of_node().lines(OWNERS));
-    let builder = Entities::builder().shards(SHARDS).store(store.clone());
+    let builder = wallets_on(store.clone()).shards(SHARDS);
     let wallets = builder.projection::<Balances<VERSION>>().host(node).await?;
 
     // Without any patience, a query fails where it would wait for its tables.
@@ -86,7 +89,7 @@ async fn host<const VERSION: u32>(node: &ClusterNode, store: Postgres) -> Result
 /// Queries until the node has left. Each answer must have these owners, and those of all earlier answers.
 async fn query<const VERSION: u32>(
     node: ClusterNode,
-    wallets: Entities<Wallet>,
+    wallets: Kind<Wallet>,
     store: Postgres,
     mut owners: BTreeSet<String>,
 ) {

@@ -4,12 +4,13 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use regatta_entities::store::{SharedStore, Simulated, Sql, Store};
-use regatta_entities::typed::Service;
-use regatta_entities::{Emits, Entities, Entity, EntityContext, HostError, Projection};
+use regatta_entities::typed::{Durable, Service, handlers};
+use regatta_entities::{HostError, Projection};
 use serde::{Deserialize, Serialize};
 
-use super::wallets::{Balances, Order, Wallet};
+use super::wallets::{Balances, Order, Wallet, mail, wallets_on};
 use crate::entities::world::{alone, host, run};
+use crate::kind::Hosting;
 
 #[test]
 fn two_projections_with_one_table_are_refused_before_the_store_is_touched() {
@@ -17,11 +18,11 @@ fn two_projections_with_one_table_are_refused_before_the_store_is_touched() {
         let node = alone();
         let store = Arc::<Simulated>::default();
 
-        let builder = Entities::<Wallet>::builder().shards(1).store(store.clone());
+        let builder = wallets_on(store.clone()).shards(1);
         let hosted = builder.projection::<Balances<1>>().projection::<Rival<Wallet>>().host(&node).await;
         assert_eq!(hosted.err(), Some(HostError::Declaration(refusal("wallet"))));
 
-        let service = Service::new().projection::<Balances<1>>().projection::<Rival<Till>>();
+        let service = Service::new().effect(mail).projection::<Balances<1>>().projection::<Rival<Till>>();
         let hosted = service.host(&node, store.clone()).await;
         assert_eq!(hosted.err(), Some(HostError::Declaration(refusal("till"))));
         assert_eq!(store.kinds().await.map(|kinds| kinds.len()), Ok(0));
@@ -33,13 +34,13 @@ fn a_table_of_another_service_is_refused_and_keeps_its_rows() {
     run(async {
         let node = alone();
         let store = SharedStore::new(Simulated::default());
-        let builder = Entities::<Wallet>::builder().shards(1).store(store.clone());
+        let builder = wallets_on(store.clone()).shards(1);
         let wallets = host(builder.projection::<Balances<1>>(), &node).await;
         let tables = wallets.tables::<Balances<1>>(store.clone());
         wallets.call("ann", Order::Credit(5)).await.expect("a reply");
         tables.wait_for_key("ann").await.expect("it is projected");
 
-        let tills = Entities::<Till>::builder().shards(1).store(store);
+        let tills = Hosting::<Till>::on(store).shards(1);
         let hosted = tills.projection::<Rival<Till>>().host(&node).await;
         assert_eq!(hosted.err(), Some(HostError::Projection(refusal("till"))));
 
@@ -63,22 +64,17 @@ struct Row {
 #[derive(Default, Serialize, Deserialize)]
 struct Till;
 
-impl Entity for Till {
-    const KIND: &'static str = "till";
-    type Call = ();
-    type Reply = ();
-
-    async fn call(&mut self, (): (), _: &mut EntityContext<'_>) {}
-}
-
-impl Emits for Till {
+impl Durable for Till {
+    const KIND: &str = "till";
     type Event = i64;
 }
+
+handlers! { Till {} }
 
 /// It lists the table of `Balances`.
 struct Rival<E>(PhantomData<E>);
 
-impl<E: Emits> Projection for Rival<E> {
+impl<E: Durable> Projection for Rival<E> {
     const NAME: &'static str = "rival";
     const TABLES: &'static [&'static str] = &["balances"];
     type Entity = E;
@@ -91,7 +87,7 @@ impl<E: Emits> Projection for Rival<E> {
         Vec::new()
     }
 
-    fn event(_: &str, _: <E as Emits>::Event) -> Vec<Sql> {
+    fn event(_: &str, _: E::Event) -> Vec<Sql> {
         Vec::new()
     }
 }

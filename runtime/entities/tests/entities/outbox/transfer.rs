@@ -5,17 +5,13 @@ use std::sync::Arc;
 
 use regatta_entities::store::Simulated;
 use regatta_entities::transfer::{export, import};
-use regatta_entities::{EffectAttempt, Entities};
 
-use super::wallets::{Mail, Order, Wallet};
+use super::wallets::{Order, wallets_on};
 use crate::entities::world::{LONG, alone, ask, host, run, until_concern};
 
 #[test]
 fn an_effect_type_stays_paused_after_an_import() {
-    let builder = |store: &Arc<Simulated>| {
-        let builder = Entities::<Wallet>::builder().shards(2).store(store.clone());
-        builder.effect(|_: Mail, _: EffectAttempt| async { Ok::<(), String>(()) })
-    };
+    let builder = |store: &Arc<Simulated>| wallets_on(store.clone()).shards(2);
 
     run(async {
         let (old, new) = (Arc::<Simulated>::default(), Arc::<Simulated>::default());

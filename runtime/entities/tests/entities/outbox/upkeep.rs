@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use regatta_entities::store::{Postgres, Sql, SqlStore, Sqlite, Store};
-use regatta_entities::{Effect, Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnEffect, Stop, handlers};
+use regatta_entities::{Effect, EffectError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Barrier, mpsc};
 use tokio::time::sleep;
@@ -17,6 +18,7 @@ use crate::entities::stores::session;
 use crate::entities::world::{
     SHARDS, alone, cluster, host, identity, run, until, until_concern, until_spread,
 };
+use crate::kind::Hosting;
 
 const KEYS: u64 = 8;
 
@@ -57,8 +59,8 @@ fn a_message_whose_row_leaves_sqlite_and_comes_back_takes_effect_once() {
 async fn move_row_during_handler(store: impl Store + Clone) {
     let node = alone();
     let handler = Arc::new(Barrier::new(2));
-    let builder = Entities::<Post>::builder().shards(1).store(store.clone()).extension(handler.clone());
-    let posts = host(builder.outbox(), &node).await;
+    let builder = posts_on(store.clone()).shards(1).extension(handler.clone());
+    let posts = host(builder, &node).await;
     posts.call("0", Work::Send { to: 1, count: 1 }).await.expect("a reply");
     let execute = async |statements: &[&'static str]| {
         let guard = Sql::new("UPDATE regatta_kinds SET shards = shards");
@@ -84,7 +86,7 @@ fn an_effect_whose_row_is_deleted_during_its_attempt_makes_room_for_the_next() {
     run(async {
         let node = alone();
         let (done, mut attempts) = mpsc::unbounded_channel();
-        let builder = Entities::<Post>::builder().shards(1).store(store.clone()).effect(move |DeleteEffects, _| {
+        let builder = posts_on(store.clone()).shards(1).effect(move |DeleteEffects, _| {
             let store = store.clone();
             let done = done.clone();
             async move { done.send(store.transact(Sql::new("DELETE FROM regatta_effects"), Vec::new()).await) }
@@ -111,10 +113,8 @@ fn exchange_messages_during(chores: &[&str], pause: Duration) {
     let server = Server::start();
     run(async {
         let nodes = cluster(2, &identity()).await;
-        let builder =
-            || Entities::builder().shards(SHARDS).store(Postgres::new(&server.url()).expect("settings"));
-        let posts: Entities<Post> =
-            join_all(nodes.iter().map(|node| host(builder().outbox(), node))).await.remove(0);
+        let builder = || posts_on(Postgres::new(&server.url()).expect("settings")).shards(SHARDS);
+        let posts = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);
         until_spread(&nodes).await;
 
         let admin = session(&server).await;
@@ -166,17 +166,32 @@ enum Work {
     Effect,
 }
 
-impl Entity for Post {
-    const KIND: &'static str = "post";
-    type Call = Work;
-    type Reply = Vec<Vec<u64>>;
+impl Durable for Post {
+    const KIND: &str = "post";
+    type Event = Never;
+}
 
-    async fn call(&mut self, work: Work, ctx: &mut EntityContext<'_>) -> Self::Reply {
+handlers! {
+    Post {
+        calls { Work = "work" }
+        effects { DeleteEffects }
+    }
+}
+
+impl Handle<Work> for Post {
+    type Reply = Vec<Vec<u64>>;
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        work: Work,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<Vec<Vec<u64>>, Stop<Never>> {
         match work {
             Work::Send { to, count } => {
                 let sent = self.sent.entry(to).or_default();
                 for number in *sent..*sent + count {
-                    ctx.send::<Self>(&to.to_string(), Work::Receive { from: ctx.key().to_owned(), number });
+                    ctx.send(Self::at(&to.to_string()), Work::Receive { from: ctx.key().to_owned(), number });
                 }
                 *sent += count;
             }
@@ -189,8 +204,24 @@ impl Entity for Post {
                 self.received.entry(from).or_default().push(number);
             }
             Work::Effect => ctx.effect(DeleteEffects),
-            Work::Show => return self.received.values().cloned().collect(),
+            Work::Show => return Ok(self.received.values().cloned().collect()),
         }
-        Vec::new()
+        Ok(Vec::new())
     }
+}
+
+impl OnEffect<DeleteEffects> for Post {
+    async fn on_effect(
+        &mut self,
+        _: DeleteEffects,
+        _: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// The effect does nothing, unless a test gives it another function.
+fn posts_on(store: impl Store) -> Hosting<Post> {
+    Hosting::on(store).effect(async |DeleteEffects, _| Ok::<_, String>(()))
 }

@@ -7,12 +7,16 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use regatta_entities::store::{Sql, Store};
-use regatta_entities::{Effect, Emits, Entities, Entity, EntityContext, Projection};
+use regatta_entities::typed::{
+    Answer, Context, Durable, Failure, Handle, Never, OnEffect, OnReply, OnTimer, Stop, handlers,
+};
+use regatta_entities::{Effect, EffectAttempt, EffectError, Projection};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::entities::world::until_ok;
+use crate::kind::{Hosting, Kind};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Wallet {
@@ -52,42 +56,77 @@ pub(super) struct Changed {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Mail(String);
 
-impl Entity for Wallet {
-    const KIND: &'static str = "wallet";
-    type Call = Order;
-    type Reply = i64;
+#[derive(Serialize, Deserialize)]
+struct Remind(String);
 
-    async fn call(&mut self, order: Order, ctx: &mut EntityContext<'_>) -> i64 {
+impl Durable for Wallet {
+    const KIND: &str = "wallet";
+    type Event = Changed;
+}
+
+handlers! {
+    Wallet {
+        calls { Order = "order" }
+        replies { Wallet: Order }
+        effects { Mail }
+        timers { Remind = "remind" }
+    }
+}
+
+impl Handle<Order> for Wallet {
+    type Reply = i64;
+    type Error = Never;
+
+    async fn handle(&mut self, order: Order, ctx: &mut Context<'_, Self>) -> Result<i64, Stop<Never>> {
         match order {
             Order::Read => {}
             Order::Credit(cents) => self.book(cents, ctx),
             Order::Pay { to, cents } => {
                 self.payments += 1;
                 self.book(-cents, ctx);
-                ctx.send::<Self>(&to, Order::Credit(cents));
+                ctx.send(Self::at(&to), Order::Credit(cents));
             }
             Order::SetName(name) => {
                 self.name = name;
                 self.book(0, ctx);
             }
-            Order::Remind(text) => ctx.set_timer_with("remind", DAY, text),
+            Order::Remind(text) => ctx.set_timer(DAY, Remind(text)),
             Order::Mail(text) => ctx.effect(Mail(text)),
-            Order::Ask { to, order } => ctx.ask::<Self>(&to, *order),
+            Order::Ask { to, order } => ctx.ask(Self::at(&to), *order),
             Order::Panic(_) => panic!("out of ink"),
             Order::Hang(_) => std::future::pending().await,
         }
-        self.cents
+        Ok(self.cents)
     }
 }
 
-impl Emits for Wallet {
-    type Event = Changed;
+impl OnReply<Self, Order> for Wallet {
+    async fn on_reply(&mut self, _: Answer<Self, Order>, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+impl OnEffect<Mail> for Wallet {
+    async fn on_effect(
+        &mut self,
+        _: Mail,
+        _: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+impl OnTimer<Remind> for Wallet {
+    async fn on_timer(&mut self, _: Remind, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
+    }
 }
 
 impl Wallet {
-    fn book(&mut self, cents: i64, ctx: &mut EntityContext<'_>) {
+    fn book(&mut self, cents: i64, ctx: &mut Context<'_, Self>) {
         self.cents += cents;
-        ctx.emit::<Self>(Changed { cents, name: self.name.clone() });
+        ctx.emit(Changed { cents, name: self.name.clone() });
     }
 }
 
@@ -95,6 +134,14 @@ impl Effect for Mail {
     const NAME: &'static str = "mail";
     const TIMEOUT: Duration = DAY;
     type Output = ();
+}
+
+pub(super) async fn mail(_: Mail, _: EffectAttempt) -> Result<(), String> {
+    Ok(())
+}
+
+pub(super) fn wallets_on(store: impl Store) -> Hosting<Wallet> {
+    Hosting::on(store).effect(mail)
 }
 
 /// It adds, so an event that is lost or applied twice shows. Version 2 has the column `debt` too.
@@ -138,7 +185,7 @@ impl<const VERSION: u32> Projection for Balances<VERSION> {
 
 /// The cents by owner, as a build with this version reads them. The query of version 2 needs the new column.
 pub(super) async fn balances<const VERSION: u32>(
-    wallets: &Entities<Wallet>,
+    wallets: &Kind<Wallet>,
     store: &(impl Store + Clone),
 ) -> Result<BTreeMap<String, i64>, String> {
     #[derive(Deserialize)]
@@ -156,7 +203,7 @@ pub(super) async fn balances<const VERSION: u32>(
 }
 
 /// The committed states.
-pub(super) async fn states<E: Entity>(entities: &Entities<E>) -> Result<BTreeMap<String, E>, String> {
+pub(super) async fn states<E: Durable>(entities: &Kind<E>) -> Result<BTreeMap<String, E>, String> {
     let mut all = BTreeMap::new();
     let mut next = Some(String::new());
     while let Some(after) = next {
@@ -177,7 +224,7 @@ pub(super) struct Load {
 
 impl Load {
     /// `name` tells its request ids and its new wallets from those of other loads.
-    pub(super) fn start(wallets: &Entities<Wallet>, name: &'static str) -> Self {
+    pub(super) fn start(wallets: &Kind<Wallet>, name: &'static str) -> Self {
         let is_over = Arc::<AtomicBool>::default();
         let payers =
             (0..PAYERS).map(|payer| tokio::spawn(pay(wallets.clone(), name, payer, is_over.clone())));
@@ -191,7 +238,7 @@ impl Load {
     }
 }
 
-async fn pay(wallets: Entities<Wallet>, load: &str, payer: u64, is_over: Arc<AtomicBool>) -> u64 {
+async fn pay(wallets: Kind<Wallet>, load: &str, payer: u64, is_over: Arc<AtomicBool>) -> u64 {
     let key = format!("payer {payer}");
     let mut count = 0;
     while !is_over.load(Ordering::SeqCst) {
@@ -210,7 +257,7 @@ async fn pay(wallets: Entities<Wallet>, load: &str, payer: u64, is_over: Arc<Ato
 }
 
 /// Waits until nothing waits in the store, and so many payments were each booked once on both sides.
-pub(super) async fn until_balanced(wallets: &Entities<Wallet>, store: &impl Store, payments: u64) {
+pub(super) async fn until_balanced(wallets: &Kind<Wallet>, store: &impl Store, payments: u64) {
     until_ok(async || {
         let backlog = store.outbox().expect("it has one").backlog(999).await;
         same("the backlog", backlog, Ok(0))?;
@@ -224,7 +271,7 @@ pub(super) async fn until_balanced(wallets: &Entities<Wallet>, store: &impl Stor
 
 /// Waits until the table of this version equals the wallets.
 pub(super) async fn until_projected<const VERSION: u32>(
-    wallets: &Entities<Wallet>,
+    wallets: &Kind<Wallet>,
     store: &(impl Store + Clone),
 ) {
     until_ok(async || {

@@ -7,13 +7,12 @@ use std::sync::atomic::Ordering::SeqCst;
 use futures_util::future::join_all;
 use regatta::server::Codec;
 use regatta_entities::store::{OutboxStore, Simulated, Store};
-use regatta_entities::typed::{AnyRequest, Client, Durable, RequestError, Service};
-use regatta_entities::{Entities, HostError, Start};
+use regatta_entities::typed::{Accepts, Client, Durable, RequestError, Service};
+use regatta_entities::{HostError, Start};
 use serde_json::json;
 
 use super::bank::{
-    Account, Book, Change, Collect, Compare, Gift, Outages, Overdrawn, REMIND_AFTER, Show, Withdraw, open,
-    service,
+    Account, Book, Change, Collect, Compare, Outages, Overdrawn, REMIND_AFTER, Show, open, service,
 };
 use crate::entities::world::{alone, ask, gauge, run, until, until_concern};
 
@@ -108,11 +107,10 @@ fn the_host_refuses_a_client_what_is_for_entities() {
         let node = alone();
         let bank = open(&node, &Arc::default(), &Outages::default()).await;
 
-        for request in [AnyRequest::new(Gift(5)), AnyRequest::new(Withdraw(-5))] {
-            let error = bank.kind::<Account>().call("ann", request).await.expect_err("it is refused");
-            assert!(error.to_string().contains("only from entities"), "{error}");
+        for request in [r#"{"gift": 5}"#, r#"{"withdraw": -5}"#] {
+            let refusal = ask(&node, &format!("entity call account/ann '{request}'")).await;
+            assert!(refusal.contains("only from entities"), "{refusal}");
         }
-        assert!(ask(&node, r#"entity call account/ann '{"gift": 5}'"#).await.contains("only from entities"));
         assert_eq!(show(&bank, "ann").await, Account::default());
 
         let booked = ask(&node, r#"entity call account/ann '{"book": 5}'"#).await;
@@ -122,7 +120,7 @@ fn the_host_refuses_a_client_what_is_for_entities() {
 
 #[test]
 fn a_request_is_stored_and_sent_by_its_name() {
-    let request = AnyRequest::<Account>::new(Collect { from: "ann".to_owned(), cents: 5 });
+    let request = Account::wrap(Collect { from: "ann".to_owned(), cents: 5 });
     let sent = Codec::Cbor.decode(&Codec::Cbor.encode(&request).expect("it is encoded"));
     assert_eq!(sent, Ok(json!({ "collect": { "from": "ann", "cents": 5 } })));
 }
@@ -140,10 +138,6 @@ fn what_a_service_lacks_is_named_before_the_store_is_touched() {
         assert_eq!(
             mistake(Service::new().entity::<Account>().host(&node, store.clone()).await.map(drop)),
             "`account` lists the effect `statement`, which has no function; call `effect` on its `Service`"
-        );
-        assert_eq!(
-            mistake(Entities::<Account>::builder().store(store.clone()).host(&node).await.map(drop)),
-            "`account` is a typed entity, and needs an outbox; host it with a `Service`"
         );
 
         #[derive(serde::Serialize, serde::Deserialize)]

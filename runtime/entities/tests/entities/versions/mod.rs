@@ -8,10 +8,11 @@ mod states;
 
 use regatta::{ClusterNode, Identity};
 use regatta_entities::store::{SharedStore, Simulated};
-use regatta_entities::typed::{Client, Service};
+use regatta_entities::typed::{Client, Durable, Service};
 
 use super::roster::replica;
 use super::world::{LONG, identity};
+use crate::kind::Kind;
 
 /// A cluster of one node, which each deploy replaces.
 struct Deployment {
@@ -35,6 +36,11 @@ impl Deployment {
         let node = self.node.insert(replica(&format!("n{}", self.deploys), &self.identity, &self.store));
         let hosted = service.settings(|all| all.shards(1)).host(node, self.store.clone()).await;
         hosted.expect("the node hosts").with_timeout(LONG)
+    }
+
+    /// Deploys a service that has only this entity.
+    async fn deploy_kind<E: Durable>(&mut self) -> Kind<E> {
+        Kind::of(self.deploy(Service::new().entity::<E>()).await)
     }
 
     fn node(&self) -> &ClusterNode {

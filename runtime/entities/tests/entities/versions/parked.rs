@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 use regatta::server::CodecError;
-use regatta_entities::typed::Service;
-use regatta_entities::{Entity, EntityContext, StoredReply, StoredState};
+use regatta_entities::StoredState;
+use regatta_entities::typed::{
+    Accepts, Answer, Awaits, Context, Durable, Failure, Handle, Never, OnReply, Service, Stop, handlers,
+};
 use serde::{Deserialize, Serialize};
 
 use super::Deployment;
 use crate::entities::world::{SHORT, ask, run, until};
+use crate::kind::Kind;
 
 /// The build that understands too little.
 const DEAF: u32 = 2;
@@ -27,9 +30,11 @@ enum Call<const VERSION: u32> {
     AddAfter(u32),
     /// Sends the message that belongs to this key.
     SendTo(String),
-    /// Asks the key `helper`, with a reply that is new or not.
-    Ask(bool),
-    Echo(bool),
+    /// Asks the key `helper` for a reply that is new.
+    AskEcho,
+    /// Asks the key `helper` for a `Ping`.
+    AskPing,
+    Echo,
 }
 
 /// If it is `true`, the deaf build can write it but not read it.
@@ -45,48 +50,91 @@ impl<const VERSION: u32> TryFrom<bool> for Novelty<VERSION> {
     }
 }
 
-impl<const VERSION: u32> Entity for Inbox<VERSION> {
-    const KIND: &'static str = "inbox";
-    const VERSION: u32 = VERSION;
-    type Call = Call<VERSION>;
-    type Reply = (u32, Novelty<VERSION>);
+#[derive(Serialize, Deserialize)]
+struct Ping;
 
-    async fn call(&mut self, call: Call<VERSION>, ctx: &mut EntityContext<'_>) -> Self::Reply {
-        match call {
-            Call::Count => {}
-            Call::Add | Call::AddWith(_) => self.0 += 1,
-            Call::AddAfter(failures) => {
-                let attempts = ctx.extension::<Arc<Attempts>>().expect("there is one");
-                let count = if ctx.key() == "broken" { &attempts.broken } else { &attempts.flaky };
-                assert!(count.fetch_add(1, SeqCst) >= failures, "not yet");
-                self.0 += 1;
+macro_rules! inbox {
+    ($version:expr $(, reads $ping:ty)?) => {
+        const _: () = {
+            type Request = Call<$version>;
+            type Counted = (u32, Novelty<$version>);
+
+            impl Durable for Inbox<$version> {
+                const KIND: &str = "inbox";
+                const VERSION: u32 = $version;
+                type Event = Never;
+
+                fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+                    if Self::VERSION == DEAF { Err(CodecError::new("it is too old")) } else { stored.decode() }
+                }
             }
-            Call::SendTo(key) => {
-                let message = match key.as_str() {
-                    "request" => Call::AddWith(Novelty(true)),
-                    "flaky" => Call::AddAfter(1),
-                    "broken" => Call::AddAfter(u32::MAX),
-                    _ => Call::Add,
-                };
-                ctx.send::<Self>(&key, message);
+
+            handlers! {
+                Inbox<$version> {
+                    calls { Request = "call", Ping = "ping" }
+                    replies { Inbox<$version>: Request $(, Inbox<$version>: $ping)? }
+                }
             }
-            Call::Ask(is_new) => ctx.ask::<Self>("helper", Call::Echo(is_new)),
-            Call::Echo(is_new) => return (self.0, Novelty(is_new)),
-        }
-        (self.0, Novelty(false))
-    }
 
-    async fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) {
-        let is_ignored = VERSION == DEAF && ctx.key() == "unread reply";
-        if !is_ignored && reply.of::<Self>().is_some() {
-            self.0 += 1;
-        }
-    }
+            impl Handle<Request> for Inbox<$version> {
+                type Reply = Counted;
+                type Error = Never;
 
-    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-        if VERSION == DEAF { Err(CodecError::new("it is too old")) } else { stored.decode() }
-    }
+                async fn handle(&mut self, call: Request, ctx: &mut Context<'_, Self>) -> Result<Counted, Stop<Never>> {
+                    match call {
+                        Call::Count => {}
+                        Call::Add | Call::AddWith(_) => self.0 += 1,
+                        Call::AddAfter(failures) => {
+                            let attempts = ctx.extension::<Arc<Attempts>>().expect("there is one");
+                            let count = if ctx.key() == "broken" { &attempts.broken } else { &attempts.flaky };
+                            assert!(count.fetch_add(1, SeqCst) >= failures, "not yet");
+                            self.0 += 1;
+                        }
+                        Call::SendTo(key) => {
+                            let message = match key.as_str() {
+                                "request" => Call::AddWith(Novelty(true)),
+                                "flaky" => Call::AddAfter(1),
+                                "broken" => Call::AddAfter(u32::MAX),
+                                _ => Call::Add,
+                            };
+                            ctx.send(Self::at(&key), message);
+                        }
+                        Call::AskEcho => ctx.ask(Self::at("helper"), Call::Echo),
+                        Call::AskPing => ctx.ask(Self::at("helper"), Ping),
+                        Call::Echo => return Ok((self.0, Novelty(true))),
+                    }
+                    Ok((self.0, Novelty(false)))
+                }
+            }
+
+            impl Handle<Ping> for Inbox<$version> {
+                type Reply = ();
+                type Error = Never;
+
+                async fn handle(&mut self, _: Ping, _: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
+                    Ok(())
+                }
+            }
+
+            impl<R: Send> OnReply<Self, R> for Inbox<$version>
+            where
+                Self: Accepts<R>,
+            {
+                async fn on_reply(&mut self, answer: Answer<Self, R>, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+                    self.0 += u32::from(answer.result.is_ok());
+                    Ok(())
+                }
+            }
+        };
+    };
 }
+
+inbox!(1, reads Ping);
+inbox!(DEAF);
+inbox!(3, reads Ping);
+
+/// So the deaf build can ask for a reply that it does not list, as if another build had asked.
+impl Awaits<Self, Ping> for Inbox<DEAF> {}
 
 #[derive(Default)]
 struct Attempts {
@@ -94,9 +142,10 @@ struct Attempts {
     flaky: AtomicU32,
 }
 
-fn service<const VERSION: u32>(attempts: &Arc<Attempts>) -> Service {
+async fn deploy<E: Durable>(deployment: &mut Deployment, attempts: &Arc<Attempts>) -> Kind<E> {
     let attempts = attempts.clone();
-    Service::new().settings_of::<Inbox<VERSION>>(|it| it.message_attempts(2).extension(attempts))
+    let service = Service::new().settings_of::<E>(|it| it.message_attempts(2).extension(attempts));
+    Kind::of(deployment.deploy(service).await)
 }
 
 async fn until_parked(deployment: &Deployment, count: usize) {
@@ -109,31 +158,31 @@ fn a_message_that_was_parked_for_its_build_resumes_with_the_next_and_any_other_s
     run(async {
         let attempts = Arc::<Attempts>::default();
         let mut deployment = Deployment::new();
-        let earlier = deployment.deploy(service::<1>(&attempts)).await.kind::<Inbox<1>>();
+        let earlier = deploy::<Inbox<1>>(&mut deployment, &attempts).await;
         earlier.call("earlier state", Call::Add).await.expect("a reply");
-        let later = deployment.deploy(service::<3>(&attempts)).await.kind::<Inbox<3>>();
+        let later = deploy::<Inbox<3>>(&mut deployment, &attempts).await;
         for key in ["later state", "flaky"] {
             later.call(key, Call::Add).await.expect("a reply");
         }
 
-        let deaf = deployment.deploy(service::<DEAF>(&attempts)).await.kind::<Inbox<DEAF>>();
+        let deaf = deploy::<Inbox<DEAF>>(&mut deployment, &attempts).await;
         for key in ["earlier state", "later state", "later state", "request", "flaky", "broken"] {
             deaf.call("sender", Call::SendTo(key.to_owned())).await.expect("a reply");
         }
-        for (key, is_new) in [("unreadable reply", true), ("unread reply", false)] {
-            deaf.call(key, Call::Ask(is_new)).await.expect("a reply");
+        for (key, call) in [("unreadable reply", Call::AskEcho), ("unread reply", Call::AskPing)] {
+            deaf.call(key, call).await.expect("a reply");
         }
         until_parked(&deployment, 7).await;
 
         // Another node of the same build tries each once. Of those, four meet a state or a request that it refuses.
-        deployment.deploy(service::<DEAF>(&attempts)).await;
+        deploy::<Inbox<DEAF>>(&mut deployment, &attempts).await;
         let refused = || deployment.node().runtime().stats().refused_typed;
         until(async || refused() >= 4).await;
         tokio::time::sleep(SHORT).await;
         assert_eq!(refused(), 4);
         until_parked(&deployment, 7).await;
 
-        let later = deployment.deploy(service::<3>(&attempts)).await.kind::<Inbox<3>>();
+        let later = deploy::<Inbox<3>>(&mut deployment, &attempts).await;
         for (key, count) in [
             ("earlier state", 2),
             ("later state", 3),

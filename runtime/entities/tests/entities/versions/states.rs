@@ -3,9 +3,8 @@
 use std::collections::{BTreeSet, HashSet};
 
 use regatta::server::CodecError;
-use regatta_entities::typed::{Client, Durable, Never, Service, handlers};
-use regatta_entities::{Entity, EntityContext, StoredState};
-use serde::de::DeserializeOwned;
+use regatta_entities::StoredState;
+use regatta_entities::typed::{Context, Durable, Handle, Never, Service, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -42,10 +41,45 @@ fn the_first_release_stores_the_previous_version_unless_that_would_lose_a_value(
     });
 }
 
+/// Gives an entity a request that may replace its state. The reply is the state before.
+macro_rules! replaceable {
+    ($state:ty) => {
+        const _: () = {
+            type Next = Option<$state>;
+
+            handlers! { $state { calls { Next = "replace" } } }
+
+            impl Handle<Next> for $state {
+                type Reply = Value;
+                type Error = Never;
+
+                async fn handle(
+                    &mut self,
+                    next: Next,
+                    _: &mut Context<'_, Self>,
+                ) -> Result<Value, Stop<Never>> {
+                    let before = json!(self);
+                    if let Some(next) = next {
+                        *self = next;
+                    }
+                    Ok(before)
+                }
+            }
+        };
+    };
+}
+
 /// Version 1 of a `Price`.
 #[derive(Default, Serialize, Deserialize)]
 struct InEuros {
     euros: u64,
+}
+
+replaceable!(InEuros);
+
+impl Durable for InEuros {
+    const KIND: &str = "price";
+    type Event = Never;
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -53,7 +87,7 @@ struct Price {
     cents: u64,
 }
 
-handlers! { Price {} }
+replaceable!(Price);
 
 impl Durable for Price {
     const KIND: &str = "price";
@@ -73,73 +107,20 @@ impl Durable for Price {
     }
 }
 
-/// A state of version 1. A request replaces it, and the reply is the state before.
-#[derive(Default, Serialize, Deserialize)]
-struct First<T>(T);
-
-/// The same in version 2, with the conversions of `T`.
-#[derive(Default, Serialize, Deserialize)]
-struct Second<T>(T);
-
-impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Entity for First<T> {
-    const KIND: &'static str = "price";
-    type Call = Option<T>;
-    type Reply = Value;
-
-    async fn call(&mut self, next: Option<T>, _: &mut EntityContext<'_>) -> Value {
-        replace(&mut self.0, next)
-    }
-}
-
-impl<T: Durable + Sync> Entity for Second<T> {
-    const KIND: &'static str = "price";
-    const VERSION: u32 = 2;
-    type Call = Option<T>;
-    type Reply = Value;
-
-    async fn call(&mut self, next: Option<T>, _: &mut EntityContext<'_>) -> Value {
-        replace(&mut self.0, next)
-    }
-
-    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-        <T as Durable>::migrate(stored).map(Self)
-    }
-
-    fn to_previous_version(&self) -> Option<impl Serialize> {
-        <T as Durable>::to_previous_version(&self.0)
-    }
-}
-
-fn replace<T: Serialize>(state: &mut T, next: Option<T>) -> Value {
-    let before = json!(state);
-    if let Some(next) = next {
-        *state = next;
-    }
-    before
-}
-
-async fn read<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static>(
-    client: &Client,
-    key: &str,
-) -> Option<Value> {
-    client.kind::<First<T>>().call(key, None).await.ok()
-}
-
 #[test]
 fn a_state_changes_its_shape_and_is_rolled_back() {
     run(async {
         let mut deployment = Deployment::new();
-        let prices =
-            deployment.deploy(Service::new().entity::<Second<Price>>()).await.kind::<Second<Price>>();
+        let prices = deployment.deploy_kind::<Price>().await;
         for (key, cents) in [("whole", 300), ("odd", 350), ("whole again", 350), ("whole again", 400)] {
             prices.call(key, Some(Price { cents })).await.expect("a reply");
         }
         assert_eq!(prices.call("whole", None).await, Ok(json!({ "cents": 300 })));
 
-        let client = deployment.deploy(Service::new().entity::<First<InEuros>>()).await;
-        assert_eq!(read::<InEuros>(&client, "whole").await, Some(json!({ "euros": 3 })));
-        assert_eq!(read::<InEuros>(&client, "whole again").await, Some(json!({ "euros": 4 })));
-        assert_eq!(read::<InEuros>(&client, "odd").await, None);
+        let prices = deployment.deploy_kind::<InEuros>().await;
+        assert_eq!(prices.call("whole", None).await.ok(), Some(json!({ "euros": 3 })));
+        assert_eq!(prices.call("whole again", None).await.ok(), Some(json!({ "euros": 4 })));
+        assert_eq!(prices.call("odd", None).await.ok(), None);
     });
 }
 
@@ -151,7 +132,7 @@ struct Rounded {
     tags: HashSet<u32>,
 }
 
-handlers! { Rounded {} }
+replaceable!(Rounded);
 
 impl Durable for Rounded {
     const KIND: &str = "price";
@@ -167,8 +148,7 @@ impl Durable for Rounded {
 fn a_previous_version_that_loses_a_value_is_reported_and_not_stored() {
     run(async {
         let mut deployment = Deployment::new();
-        let service = Service::new().entity::<Second<Rounded>>();
-        let prices = deployment.deploy(service).await.kind::<Second<Rounded>>();
+        let prices = deployment.deploy_kind::<Rounded>().await;
         prices.call("k", Some(Rounded { cents: 300, tags: (0..50).collect() })).await.expect("a reply");
         let concerns = health(deployment.node()).await.concerns;
         assert!(concerns.iter().all(|concern| !concern.text.contains("roll back")), "{concerns:?}");
@@ -177,7 +157,7 @@ fn a_previous_version_that_loses_a_value_is_reported_and_not_stored() {
         prices.call("k", Some(Rounded { cents: 350, tags: (0..50).collect() })).await.expect("a reply");
         until_concern(deployment.node(), "the price `k` is stored in version 2").await;
         let stored = prices.scan("", 1).await.expect("a page").entities;
-        assert!(matches!(&stored[..], [(_, Ok(Second(Rounded { cents: 350, .. })))]));
+        assert!(matches!(&stored[..], [(_, Ok(Rounded { cents: 350, .. }))]));
     });
 }
 
@@ -185,7 +165,7 @@ fn a_previous_version_that_loses_a_value_is_reported_and_not_stored() {
 #[derive(Default, Serialize, Deserialize)]
 struct Queue(Vec<u32>);
 
-handlers! { Queue {} }
+replaceable!(Queue);
 
 impl Durable for Queue {
     const KIND: &str = "price";
@@ -201,12 +181,11 @@ impl Durable for Queue {
 fn a_previous_version_that_loses_an_order_is_reported_and_not_stored() {
     run(async {
         let mut deployment = Deployment::new();
-        let queues =
-            deployment.deploy(Service::new().entity::<Second<Queue>>()).await.kind::<Second<Queue>>();
+        let queues = deployment.deploy_kind::<Queue>().await;
         queues.call("k", Some(Queue(vec![30, 10, 20]))).await.expect("a reply");
 
         let stored = queues.scan("", 1).await.expect("a page").entities;
-        assert!(matches!(&stored[..], [(_, Ok(Second(Queue(queue))))] if *queue == [30, 10, 20]));
+        assert!(matches!(&stored[..], [(_, Ok(Queue(queue)))] if *queue == [30, 10, 20]));
         until_concern(deployment.node(), "the price `k` is stored in version 2").await;
     });
 }
@@ -239,14 +218,14 @@ impl Durable for Taxed {
 fn a_release_that_prepares_the_next_change_finishes_the_last_and_can_be_rolled_back() {
     run(async {
         let mut deployment = Deployment::new();
-        let client = deployment.deploy(Service::new().entity::<First<InEuros>>()).await;
-        client.kind::<First<InEuros>>().call("idle", Some(InEuros { euros: 3 })).await.expect("a reply");
+        let prices = deployment.deploy_kind::<InEuros>().await;
+        prices.call("idle", Some(InEuros { euros: 3 })).await.expect("a reply");
 
-        let prices = deployment.deploy(Service::new().entity::<Taxed>()).await.kind::<Taxed>();
+        let prices = deployment.deploy_kind::<Taxed>().await;
         assert_eq!([prices.migrate_all().await, prices.migrate_all().await], [Ok(1), Ok(0)]);
 
-        let client = deployment.deploy(Service::new().entity::<Second<Price>>()).await;
-        assert_eq!(client.kind::<Second<Price>>().call("idle", None).await, Ok(json!({ "cents": 300 })));
+        let prices = deployment.deploy_kind::<Price>().await;
+        assert_eq!(prices.call("idle", None).await, Ok(json!({ "cents": 300 })));
     });
 }
 

@@ -7,6 +7,7 @@ mod terminal;
 use std::fs;
 use std::path::Path;
 
+use regatta_entities::typed::{Context, Durable, Handle, Never, Service, Stop, handlers};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -267,13 +268,22 @@ fn three_nodes_are_watched_and_one_is_killed() {
 #[derive(Default, serde::Serialize, serde::Deserialize)]
 struct Stuck;
 
-impl regatta_entities::Entity for Stuck {
-    const KIND: &'static str = "stuck";
-    type Call = ();
-    type Reply = ();
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Hang;
 
-    async fn call(&mut self, (): (), _: &mut regatta_entities::EntityContext<'_>) {
-        std::future::pending::<()>().await;
+impl Durable for Stuck {
+    const KIND: &str = "stuck";
+    type Event = Never;
+}
+
+handlers! { Stuck { calls { Hang = "hang" } } }
+
+impl Handle<Hang> for Stuck {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, _: Hang, _: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
+        std::future::pending().await
     }
 }
 
@@ -287,13 +297,9 @@ fn a_slow_key_is_shown_as_text() {
     let node = tokio.block_on(async {
         let builder = regatta::ClusterNode::builder("a", regatta::Runtime::new(), &identity).expect_nodes(1);
         let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("it starts");
-        let stuck = regatta_entities::Entities::<Stuck>::builder()
-            .in_memory()
-            .shards(1)
-            .host(&node)
-            .await
-            .expect("it hosts");
-        tokio::spawn(async move { stuck.call("<b>ann</b>", ()).await });
+        let service = Service::new().settings_of::<Stuck>(|it| it.shards(1));
+        let client = service.host_in_memory(&node).await.expect("it hosts");
+        tokio::spawn(async move { client.call(Stuck::at("<b>ann</b>"), Hang).await });
         node
     });
 

@@ -1,6 +1,6 @@
 //! What entities cost: `cargo bench -p regatta-entities`. It needs PostgreSQL's programs, and about 3 GB of memory.
 //! With `-- outbox` it measures messages and the feed instead, and with `-- backlog` how fast a backlog drains.
-//! `-- instructions` compares a typed call with one of the level below, and needs valgrind. `-- roster` compares a roster with majorities.
+//! `-- roster` compares a roster with majorities.
 //!
 //! Three nodes in this process, each on a thread of its own. What is compared takes turns, and the ratios are per round.
 
@@ -11,7 +11,6 @@ mod outbox;
 #[expect(dead_code, reason = "the server does not crash here")]
 mod postgres;
 mod roster;
-mod typed;
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +18,7 @@ use futures_util::future::join_all;
 use regatta::cluster::ClusterNodeBuilder;
 use regatta::prelude::*;
 use regatta_entities::store::Postgres;
-use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
+use regatta_entities::typed::{self, Callable, Client, Durable, Handle, Never, Service, Stop, handlers};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
@@ -30,19 +29,39 @@ const SLICE: Duration = Duration::from_secs(2);
 /// The rows of `pgbench`, and the durable entities.
 const ROWS: u64 = 64_000;
 
-#[derive(Default, Serialize, Deserialize)]
-struct Counter<const IS_DURABLE: bool>(u64);
+#[derive(Serialize, Deserialize)]
+struct Add(u64);
 
-impl<const IS_DURABLE: bool> Entity for Counter<IS_DURABLE> {
-    const KIND: &'static str = if IS_DURABLE { "durable" } else { "volatile" };
-    type Call = u64;
-    type Reply = u64;
+macro_rules! counter {
+    ($counter:ident, $kind:literal) => {
+        #[derive(Default, Serialize, Deserialize)]
+        struct $counter(u64);
 
-    async fn call(&mut self, more: u64, _: &mut EntityContext<'_>) -> u64 {
-        self.0 += more;
-        self.0
-    }
+        impl Durable for $counter {
+            const KIND: &str = $kind;
+            type Event = Never;
+        }
+
+        handlers! { $counter { calls { Add = "add" } } }
+
+        impl Handle<Add> for $counter {
+            type Reply = u64;
+            type Error = Never;
+
+            async fn handle(
+                &mut self,
+                Add(more): Add,
+                _: &mut typed::Context<'_, Self>,
+            ) -> Result<u64, Stop<Never>> {
+                self.0 += more;
+                Ok(self.0)
+            }
+        }
+    };
 }
+
+counter!(Stored, "durable");
+counter!(Volatile, "volatile");
 
 struct Plain(u64);
 
@@ -65,14 +84,9 @@ impl Server for Plain {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    // These need no cluster, whose work would be counted too.
-    match Vec::from_iter(std::env::args().skip(1)).as_slice() {
-        [mode, ..] if mode == "instructions" => return typed::compare(),
-        [mode, ..] if mode == "roster" => return roster::compare().await,
-        [mode, form, count] if mode == "calls" => {
-            return typed::call(form, count.parse().expect("a number")).await;
-        }
-        _ => {}
+    // It has its own clusters.
+    if std::env::args().nth(1).as_deref() == Some("roster") {
+        return roster::compare().await;
     }
 
     let identity = Identity::generate().expect("an identity");
@@ -90,7 +104,7 @@ async fn main() {
     }
 
     let without = idle_share().await;
-    host(&nodes, || Entities::<Counter<false>>::builder().in_memory()).await;
+    host(&nodes, || (Service::new().entity::<Volatile>(), None)).await;
     println!(
         "256 idle shards: {:.2} % of a core for each node; the nodes alone {:.2} %",
         idle_share().await,
@@ -121,11 +135,19 @@ fn start(
     (node, handle)
 }
 
-async fn host<E: Entity>(nodes: &[Node], builder: impl Fn() -> EntitiesBuilder<E>) {
+/// `service` gives each node its service, and its store if there is one.
+async fn host(nodes: &[Node], service: impl Fn() -> (Service, Option<Postgres>)) {
     let hosting = nodes.iter().map(|(node, tokio)| {
         let node = node.clone();
-        let builder = builder().idle_timeout(Duration::from_secs(3_600));
-        tokio.spawn(async move { builder.host(&node).await.map(drop).expect("it hosts") })
+        let (service, store) = service();
+        let service = service.settings(|all| all.idle_timeout(Duration::from_secs(3_600)));
+        tokio.spawn(async move {
+            let hosted = match store {
+                Some(store) => service.host(&node, store).await,
+                None => service.host_in_memory(&node).await,
+            };
+            hosted.map(drop).expect("it hosts")
+        })
     });
     join_all(hosting).await.into_iter().for_each(|hosted| hosted.expect("it hosts"));
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -140,9 +162,9 @@ async fn idle_share() -> f64 {
 }
 
 async fn volatile(nodes: &[Node], runtime: &Runtime) {
-    let counters = Entities::<Counter<false>>::new(runtime);
+    let client = Client::new(runtime);
     let before = resident_bytes();
-    touch(&counters, LIVE).await;
+    touch::<Volatile>(&client, LIVE).await;
     println!("{LIVE} live entities: {} bytes each", (resident_bytes() - before) / LIVE);
 
     let mut servers = Vec::new();
@@ -159,7 +181,7 @@ async fn volatile(nodes: &[Node], runtime: &Runtime) {
                 let rt = rt.clone();
                 async move { rt.call(&server, 1).await.expect("a reply") }
             };
-            rounds.push([rate(runtime, add(&counters, keys)).await, rate(runtime, plain).await]);
+            rounds.push([rate(runtime, add::<Volatile>(&client, keys)).await, rate(runtime, plain).await]);
         }
         report(&format!("calls to {keys} of them, and plain typed calls"), rounds);
     }
@@ -168,9 +190,9 @@ async fn volatile(nodes: &[Node], runtime: &Runtime) {
 async fn durable(nodes: &[Node], runtime: &Runtime) {
     let server = postgres::Server::start();
     let url = server.url();
-    host(nodes, || Entities::<Counter<true>>::builder().store(Postgres::new(&url).expect("settings"))).await;
-    let counters = Entities::<Counter<true>>::new(runtime);
-    touch(&counters, ROWS).await;
+    host(nodes, || (Service::new().entity::<Stored>(), Some(Postgres::new(&url).expect("settings")))).await;
+    let client = Client::new(runtime);
+    touch::<Stored>(&client, ROWS).await;
 
     let folder = tempfile::tempdir().expect("a folder");
     let script = folder.path().join("update.sql");
@@ -191,7 +213,7 @@ async fn durable(nodes: &[Node], runtime: &Runtime) {
         format!("-n -M prepared -c {IN_FLIGHT} -j 2 -T {} -f {}", SLICE.as_secs(), script.display());
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
-        let entities = rate(runtime, add(&counters, ROWS)).await;
+        let entities = rate(runtime, add::<Stored>(&client, ROWS)).await;
         let arguments = options.split(' ').chain([url.as_str()]);
         let output = std::thread::scope(|scope| scope.spawn(|| server.run("pgbench", arguments)).join())
             .expect("it runs");
@@ -203,24 +225,24 @@ async fn durable(nodes: &[Node], runtime: &Runtime) {
 }
 
 /// Starts the first `count` entities.
-async fn touch<E: Entity<Call = u64>>(entities: &Entities<E>, count: u64) {
+async fn touch<E: Callable<Add, Error = Never>>(client: &Client, count: u64) {
     let caller = async |first| {
         for key in (first..count).step_by(IN_FLIGHT as usize) {
-            entities.call(&format!("key-{key}"), 1).await.expect("a reply");
+            client.call(E::at(&format!("key-{key}")), Add(1)).await.expect("a reply");
         }
     };
     join_all((0..IN_FLIGHT).map(caller)).await;
 }
 
-fn add<E: Entity<Call = u64, Reply = u64>>(
-    entities: &Entities<E>,
+fn add<E: Callable<Add, Reply = u64, Error = Never>>(
+    client: &Client,
     keys: u64,
 ) -> impl Fn(u64) -> futures_util::future::BoxFuture<'static, u64> + Clone + Send + 'static {
-    let entities = entities.clone();
+    let client = client.clone();
     move |number| {
-        let entities = entities.clone();
+        let client = client.clone();
         let key = format!("key-{}", scatter(number) % keys);
-        Box::pin(async move { entities.call(&key, 1).await.expect("a reply") })
+        Box::pin(async move { client.call(E::at(&key), Add(1)).await.expect("a reply") })
     }
 }
 

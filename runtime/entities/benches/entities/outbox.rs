@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use regatta::Runtime;
 use regatta::topic::Topic;
+use regatta_entities::Start;
 use regatta_entities::store::{OutboxStore, Postgres, Store};
-use regatta_entities::{Emits, Entities, EntitiesBuilder, Entity, EntityContext, Start};
+use regatta_entities::typed::{self, Context, Durable, Handle, Never, Service, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tokio_postgres::{Client, NoTls};
@@ -36,13 +37,19 @@ enum Do {
     Send(Vec<u64>, Box<Do>),
 }
 
-impl Entity for Purse {
-    const KIND: &'static str = "purse";
-    type Call = Do;
-    type Reply = u64;
+impl Durable for Purse {
+    const KIND: &str = "purse";
+    type Event = u64;
+}
 
-    async fn call(&mut self, order: Do, ctx: &mut EntityContext<'_>) -> u64 {
-        if ctx.sender().is_some() {
+handlers! { Purse { calls { Do = "do" } } }
+
+impl Handle<Do> for Purse {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, order: Do, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
+        if ctx.sender::<Self>().is_some() {
             let _open = GATE.read().await;
             HANDLED.fetch_add(1, Relaxed);
         }
@@ -50,18 +57,14 @@ impl Entity for Purse {
         self.0 += 1;
         match order {
             Do::Add => {}
-            Do::Emit => ctx.emit::<Self>(self.0),
+            Do::Emit => ctx.emit(self.0),
             Do::Tell => ctx.publish(&commits(), &()),
             Do::Send(keys, order) => {
-                keys.iter().for_each(|key| ctx.send::<Self>(&key.to_string(), (*order).clone()));
+                keys.iter().for_each(|key| ctx.send(Self::at(&key.to_string()), (*order).clone()));
             }
         }
-        self.0
+        Ok(self.0)
     }
-}
-
-impl Emits for Purse {
-    type Event = u64;
 }
 
 fn commits() -> Topic<()> {
@@ -72,7 +75,7 @@ struct Bench {
     server: Server,
     store: Postgres,
     runtime: Runtime,
-    purses: Entities<Purse>,
+    purses: typed::Client,
 }
 
 pub(crate) async fn messages(nodes: &[Node], runtime: &Runtime) {
@@ -117,13 +120,11 @@ impl Bench {
     async fn start(nodes: &[Node], runtime: &Runtime) -> Self {
         let server = Server::start();
         let connect = || Postgres::new(&server.url()).expect("settings");
-        let builder = || -> EntitiesBuilder<Purse> {
-            Entities::builder().store(connect()).outbox().backlog_max(2_000_000)
-        };
-        host(nodes, builder).await;
+        let service = || Service::new().settings_of::<Purse>(|it| it.backlog_max(2_000_000));
+        host(nodes, || (service(), Some(connect()))).await;
 
         let bench =
-            Self { store: connect(), server, runtime: runtime.clone(), purses: Entities::new(runtime) };
+            Self { store: connect(), server, runtime: runtime.clone(), purses: typed::Client::new(runtime) };
         bench.store.kinds().await.expect("it connects");
         for first in (0..KEYS).step_by(100) {
             join_all((first..first + 100).map(|key| bench.call(key, Do::Add))).await;
@@ -132,7 +133,7 @@ impl Bench {
     }
 
     async fn call(&self, key: u64, order: Do) {
-        self.purses.call(&key.to_string(), order).await.expect("a reply");
+        self.purses.call(Purse::at(&key.to_string()), order).await.expect("a reply");
     }
 
     /// The inverse of the median times of a call, and of a call with its message. They take turns.
@@ -163,7 +164,9 @@ impl Bench {
             let purses = purses.clone();
             let key = (scatter(number) % KEYS).to_string();
             counted.fetch_add(1, Relaxed);
-            async move { purses.call(&key, order(scatter(number) / KEYS % KEYS)).await.expect("a reply") }
+            async move {
+                purses.call(Purse::at(&key), order(scatter(number) / KEYS % KEYS)).await.expect("a reply")
+            }
         };
         (rate(&self.runtime, call).await, count.load(Relaxed))
     }
@@ -179,7 +182,7 @@ impl Bench {
 
     /// Events per second until the last is read, and until it is written.
     async fn feed_rates(&self) -> [f64; 2] {
-        let mut feed = self.purses.feed(Start::Now).await.expect("a feed");
+        let mut feed = self.purses.kind::<Purse>().feed(Start::Now).await.expect("a feed");
         let begun = Instant::now();
         let mut writing = std::pin::pin!(self.call_rate(|_| Do::Emit));
         let mut read = 0;

@@ -1,17 +1,17 @@
 //! Durable calls in two clusters on one PostgreSQL server: one with a roster, and one with majorities.
 
 use regatta::prelude::*;
-use regatta_entities::Entities;
 use regatta_entities::store::{Postgres, SharedStore};
+use regatta_entities::typed::{Client, Service};
 
-use super::{Counter, Node, ROUNDS, ROWS, add, host, postgres, rate, report, start, touch};
+use super::{Node, ROUNDS, ROWS, Stored, add, host, postgres, rate, report, start, touch};
 
 pub(crate) async fn compare() {
     let server = postgres::Server::start();
     let (roster, _nodes) = cluster(&server, "roster", true).await;
     let (majorities, _nodes) = cluster(&server, "majorities", false).await;
     let measure = async |client: &ClusterClient| {
-        rate(client.runtime(), add(&Entities::<Counter<true>>::new(client.runtime()), ROWS)).await
+        rate(client.runtime(), add::<Stored>(&Client::new(client.runtime()), ROWS)).await
     };
 
     let mut rounds = Vec::new();
@@ -40,9 +40,9 @@ async fn cluster(server: &postgres::Server, database: &str, has_roster: bool) ->
     for (node, _) in nodes.iter().skip(1).filter(|_| !has_roster) {
         node.connect(first).await.expect("they connect");
     }
-    host(&nodes, || Entities::<Counter<true>>::builder().store(store())).await;
+    host(&nodes, || (Service::new().entity::<Stored>(), Some(store()))).await;
 
     let client = ClusterClient::connect([first], &identity).await.expect("it connects");
-    touch(&Entities::<Counter<true>>::new(client.runtime()), ROWS).await;
+    touch::<Stored>(&Client::new(client.runtime()), ROWS).await;
     (client, nodes)
 }

@@ -8,7 +8,10 @@ use axum::http::StatusCode;
 use axum::routing::{Router, post};
 use regatta::{ClusterNode, NodeSettings};
 use regatta_entities::store::SharedStore;
-use regatta_entities::{Effect, EffectAttempt, Entities, EntitiesBuilder, Entity, EntityContext};
+use regatta_entities::typed::{
+    Client, Context, Durable, Failure, Handle, Never, OnEffect, OnMessage, OnTimer, Service, Stop, handlers,
+};
+use regatta_entities::{Effect, EffectAttempt, EffectError};
 use regatta_opentelemetry::Telemetry;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -21,8 +24,8 @@ pub(crate) async fn serve(folder: &Path) {
     tracing::info!("node at {}", node.local_addr().expect("it is bound"));
 
     match node.name() {
-        "carts" => drop(stored::<Cart>(folder).host(&node).await.expect("it hosts")),
-        "wallets" => drop(stored::<Wallet>(folder).effect(mail).host(&node).await.expect("it hosts")),
+        "carts" => host(Service::new().entity::<Cart>(), &node, folder).await,
+        "wallets" => host(Service::new().entity::<Wallet>().effect(mail), &node, folder).await,
         _ => front(&node, &telemetry).await,
     }
     tokio::task::spawn_blocking(|| std::io::stdin().lines().count()).await.expect("a thread");
@@ -33,9 +36,9 @@ async fn front(node: &ClusterNode, telemetry: &Telemetry) {
     let has_owner = |node: &ClusterNode, kind| node.whereis_global(&format!("entities/{kind}/0")).is_some();
     node.settled(|node| has_owner(node, Cart::KIND) && has_owner(node, Wallet::KIND)).await;
 
-    let carts = Entities::<Cart>::new(node.runtime()).with_timeout(Duration::from_secs(60));
+    let carts = Client::new(node.runtime()).with_timeout(Duration::from_secs(60));
     let buy = async move |extract::Path(key): extract::Path<String>, item: String| {
-        carts.call(&key, item).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+        carts.call(Cart::at(&key), Buy(item)).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
     };
     let routes = telemetry.trace(Router::new().route("/carts/{customer}", post(buy)));
 
@@ -44,39 +47,83 @@ async fn front(node: &ClusterNode, telemetry: &Telemetry) {
     tokio::spawn(axum::serve(listener, routes).into_future());
 }
 
-fn stored<E: Entity>(folder: &Path) -> EntitiesBuilder<E> {
+async fn host(service: Service, node: &ClusterNode, folder: &Path) {
     let store = SharedStore::connect(&folder.join("shop.db").to_string_lossy()).expect("a store");
-    Entities::builder().store(store).shards(1).outbox()
+    service.settings(|all| all.shards(1)).host(node, store).await.expect("it hosts");
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct Cart;
 
-impl Entity for Cart {
-    const KIND: &'static str = "cart";
-    type Call = String;
-    type Reply = ();
+#[derive(Serialize, Deserialize)]
+struct Buy(String);
 
-    async fn call(&mut self, item: String, ctx: &mut EntityContext<'_>) {
+#[derive(Serialize, Deserialize)]
+struct Wrap;
+
+impl Durable for Cart {
+    const KIND: &str = "cart";
+    type Event = Never;
+}
+
+handlers! {
+    Cart {
+        calls { Buy = "buy" }
+        timers { Wrap = "wrap" }
+    }
+}
+
+impl Handle<Buy> for Cart {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, Buy(item): Buy, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         tracing::info!("buys {item}");
         assert!(!item.contains("poison"), "we do not sell {item}");
         if item.contains("gift") {
-            ctx.set_timer("wrap", Duration::from_millis(1));
+            ctx.set_timer(Duration::from_millis(1), Wrap);
         }
-        ctx.send::<Wallet>(ctx.key(), item);
+        ctx.send(Wallet::at(ctx.key()), Buy(item));
+        Ok(())
+    }
+}
+
+impl OnTimer<Wrap> for Cart {
+    async fn on_timer(&mut self, _: Wrap, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
     }
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct Wallet;
 
-impl Entity for Wallet {
-    const KIND: &'static str = "wallet";
-    type Call = String;
-    type Reply = ();
+impl Durable for Wallet {
+    const KIND: &str = "wallet";
+    type Event = Never;
+}
 
-    async fn call(&mut self, item: String, ctx: &mut EntityContext<'_>) {
+handlers! {
+    Wallet {
+        messages { Buy = "buy" }
+        effects { Receipt }
+    }
+}
+
+impl OnMessage<Buy> for Wallet {
+    async fn on_message(&mut self, Buy(item): Buy, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
         ctx.effect(Receipt(item));
+        Ok(())
+    }
+}
+
+impl OnEffect<Receipt> for Wallet {
+    async fn on_effect(
+        &mut self,
+        _: Receipt,
+        _: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        Ok(())
     }
 }
 

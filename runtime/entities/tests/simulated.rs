@@ -42,12 +42,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use regatta::always;
+use regatta_entities::HostError;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, Entity, EntityContext, HostError};
+use regatta_entities::typed::{self, Context, Durable, Handle, Never, OnTimer, Stop, handlers};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
 use regatta_harness::linear::{self, Keyed};
 use serde::{Deserialize, Serialize};
 
+use self::kind::{Hosting, Kind};
 use self::simulated::environments::Environment;
 
 fn main() -> ExitCode {
@@ -94,22 +96,43 @@ struct Counter {
     has_timer: bool,
 }
 
-impl Entity for Counter {
-    const KIND: &'static str = "counter";
-    type Call = Operation;
-    type Reply = u64;
+impl Durable for Counter {
+    const KIND: &str = "counter";
+    type Event = Never;
+}
 
-    async fn call(&mut self, operation: Operation, ctx: &mut EntityContext<'_>) -> u64 {
+handlers! {
+    Counter {
+        calls { Operation = "operation" }
+        timers { Rest = "rest" }
+    }
+}
+
+impl Handle<Operation> for Counter {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        operation: Operation,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<u64, Stop<Never>> {
         if operation == Operation::Add {
             self.has_timer = true;
-            ctx.set_timer("rest", Duration::from_millis(300));
+            ctx.set_timer(Duration::from_millis(300), Rest);
         }
-        operation.apply(&mut self.count)
+        Ok(operation.apply(&mut self.count))
     }
+}
 
-    async fn timer(&mut self, _: &str, _: &mut EntityContext<'_>) {
+#[derive(Serialize, Deserialize)]
+struct Rest;
+
+impl OnTimer<Rest> for Counter {
+    async fn on_timer(&mut self, _: Rest, _: &mut Context<'_, Self>) -> Result<(), typed::Failure> {
         always!(self.has_timer, "a timer fires once");
         self.has_timer = false;
+        Ok(())
     }
 }
 
@@ -121,14 +144,15 @@ async fn host(mut inbox: Inbox, setup: Setup) {
     }
 
     let node = setup.cluster_node().expect("the node runs");
+    let shards = setup.number("shards", 8) as u32;
     // Entities stop soon, so that they are often loaded.
-    let builder = || {
-        Entities::<Counter>::builder()
-            .shards(setup.number("shards", 8) as u32)
-            .idle_timeout(Duration::from_millis(setup.number("idle_ms", 200)))
-            .entities_max(setup.number("entities_max", u64::MAX))
+    let idle = Duration::from_millis(setup.number("idle_ms", 200));
+    let entities_max = setup.number("entities_max", u64::MAX);
+    let hosting = || {
+        Hosting::<Counter>::on(store.clone())
+            .set(move |it| it.shards(shards).idle_timeout(idle).entities_max(entities_max))
     };
-    while let Err(error) = builder().store(store.clone()).host(&node).await {
+    while let Err(error) = hosting().host(&node).await {
         match error {
             HostError::Store(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             HostError::Leaving => return,
@@ -154,7 +178,7 @@ async fn perform(client: Client, (key, operation): (String, Operation)) -> Resul
     if Environment::of(&client.setup) != Environment::Own {
         return Err(Failure::new(false, &io::Error::other("the history is that of one environment")));
     }
-    let replied = Entities::<Counter>::new(client.context.runtime()).call(&key, operation).await;
+    let replied = Kind::<Counter>::new(client.context.runtime()).call(&key, operation).await;
     replied.map_err(|error| Failure::new(error.may_have_happened(), &error))
 }
 

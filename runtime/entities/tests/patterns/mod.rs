@@ -8,9 +8,9 @@ pub(crate) mod transfer;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
+use regatta_entities::Tables;
 use regatta_entities::store::SharedStore;
 use regatta_entities::typed::{Client, Durable, Service};
-use regatta_entities::{Entity, Tables};
 
 use account::{Account, Balance, Open};
 use email::{Email, User};
@@ -85,7 +85,7 @@ pub(crate) async fn audit_addresses(client: &Client) -> Result<(), String> {
     if used == owned && !used.is_empty() { Ok(()) } else { Err(format!("{used:?} are used, and {owned:?} owned")) }
 }
 
-async fn states<E: Entity>(client: &Client) -> Result<BTreeMap<String, E>, String> {
+async fn states<E: Durable>(client: &Client) -> Result<BTreeMap<String, E>, String> {
     let mut states = BTreeMap::new();
     let mut next = Some(String::new());
     while let Some(after) = next {

@@ -4,12 +4,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::way::{BAD, Faults, Way};
+use crate::kind::{Hosting, Kind};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("bad-day-host", host);
@@ -45,12 +46,22 @@ struct Seat {
     ballast: String,
 }
 
-impl Entity for Seat {
-    const KIND: &'static str = "seat";
-    type Call = Trouble;
-    type Reply = ();
+impl Durable for Seat {
+    const KIND: &str = "seat";
+    type Event = Never;
+}
 
-    async fn call(&mut self, trouble: Trouble, ctx: &mut EntityContext<'_>) {
+handlers! {
+    Seat {
+        calls { Trouble = "trouble" }
+    }
+}
+
+impl Handle<Trouble> for Seat {
+    type Reply = ();
+    type Error = Never;
+
+    async fn handle(&mut self, trouble: Trouble, ctx: &mut Context<'_, Self>) -> Result<(), Stop<Never>> {
         self.count += 1;
         self.ballast = "x".repeat(if trouble == Trouble::Huge { 1_000_000 } else { 0 });
 
@@ -64,18 +75,19 @@ impl Entity for Seat {
             }
             _ => {}
         }
+        Ok(())
     }
 }
 
 async fn host(_: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    let way = Way::of(&setup);
-    let builder = Entities::<Seat>::builder().shards(6).store(way).handler_timeout(Duration::from_secs(2));
-    let _leaves = builder.extension(setup).start_timeout(Duration::MAX).host(&node).await;
+    let hosting = Hosting::<Seat>::on(Way::of(&setup)).shards(6).extension(setup);
+    let hosting = hosting.set(|it| it.handler_timeout(Duration::from_secs(2)).start_timeout(Duration::MAX));
+    let _leaves = hosting.host(&node).await;
 }
 
-fn seats(setup: &Setup) -> Entities<Seat> {
-    Entities::new(setup.cluster_node().expect("the node runs").runtime())
+fn seats(setup: &Setup) -> Kind<Seat> {
+    Kind::new(setup.cluster_node().expect("the node runs").runtime())
 }
 
 /// Keeps the bad key in trouble with so many callers, until it is dropped.

@@ -8,14 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use parking_lot::Mutex;
 use regatta::ClusterNode;
 use regatta::attach::{EntityAction, GetHealth, OperateEntity};
+use regatta_entities::HostError;
 use regatta_entities::store::{OutboxStore, SharedStore, Simulated};
 use regatta_entities::transfer::{export, import};
-use regatta_entities::{Entities, HostError};
+use regatta_entities::typed::Service;
 use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
 use tokio::time::sleep;
 
 use super::rig::jar::{Build, Jar, Order, stored_counts};
 use super::rig::{ms, pick};
+use crate::kind::Kind;
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("jars", host);
@@ -69,9 +71,11 @@ async fn host(mut inbox: Inbox, setup: Setup) {
     site.nodes.lock().insert(setup.node.clone(), setup.clone());
     site.restore().await;
 
-    let builder = Entities::builder().store(site.store()).shards(setup.number("shards", 4) as u32);
+    let shards = setup.number("shards", 4) as u32;
+    let idle = ms(setup.number("idle_ms", 200));
+    let service = build.add_to(Service::new()).settings(move |all| all.shards(shards).idle_timeout(idle));
     let hosted = async {
-        match build.set(builder).idle_timeout(ms(setup.number("idle_ms", 200))).host(&node).await {
+        match service.host(&node, site.store()).await {
             Ok(_) | Err(HostError::Leaving) => std::future::pending().await,
             Err(error) => panic!("{error}"),
         }
@@ -97,7 +101,7 @@ async fn buy(inbox: Inbox, setup: Setup) {
             _ => Order::Ring(ms(pick(random, &[0, 300, 4_000]))),
         };
         // Whether it has happened, the entity knows.
-        let _any_outcome = Entities::<Jar>::new(runtime).call(&any_key(random), order).await;
+        let _any_outcome = Kind::<Jar>::new(runtime).call(&any_key(random), order).await;
         sleep(ms(400)).await;
     }
 }
@@ -110,7 +114,7 @@ async fn operate(mut inbox: Inbox, setup: Setup) {
     while inbox.next().await.is_some() {
         site.has_operations.store(true, Relaxed);
         match setup.text("does").expect("it has a job") {
-            "erase" => drop(Entities::<Jar>::new(node.runtime()).erase(&any_key(random)).await),
+            "erase" => drop(Kind::<Jar>::new(node.runtime()).erase(&any_key(random)).await),
             "cancel" => act(&node, EntityAction::Cancel, &any_key(random), "").await,
             "delete" => act(&node, EntityAction::Delete, &any_key(random), "").await,
             "rebuild" => act(&node, EntityAction::Rebuild, "", pick(random, &["counts", "totals"])).await,
@@ -189,9 +193,7 @@ async fn follow(node: &ClusterNode, findings: &str) {
     if findings.contains("and this build has 1; upgrade this node, or use `entity rebuild jar totals`") {
         act(node, EntityAction::Rebuild, "", "totals").await;
     }
-    if findings.contains("`entity cancel jar --effect ring`")
-        || findings.contains("`entity waiting jar` and cancel them")
-    {
+    if findings.contains("`entity cancel jar --effect ring`") {
         for key in 0..KEYS {
             act(node, EntityAction::Cancel, &key.to_string(), "").await;
         }
@@ -286,7 +288,7 @@ fn rolling_restart(random: &mut Random) -> String {
 const FULL_RESTART: &str = "{ stop = { node = 'n' } }, { start = { node = 'n' } }, { sleep = '5s' }";
 const COMMANDS: [&str; 4] = ["erase", "cancel", "delete", "rebuild"];
 const BUILDS: [(&str, Build); 4] = [
-    ("without-outbox", Build::WithoutOutbox),
+    ("without-effects", Build::WithoutEffects),
     ("without-projections", Build::WithoutProjections),
     ("first-build", Build::First),
     ("second-build", Build::Second),

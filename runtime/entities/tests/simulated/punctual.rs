@@ -4,9 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use regatta::topic::Topic;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnTimer, Stop, handlers};
 use regatta_harness::behaviour::{Inbox, Setup};
 use serde::{Deserialize, Serialize};
+
+use crate::kind::Hosting;
 
 /// Ticks a few times, each time from the handler of the tick before.
 #[derive(Default, Serialize, Deserialize)]
@@ -18,41 +20,64 @@ struct Metronome {
 }
 
 impl Metronome {
-    fn wind(&mut self, ctx: &mut EntityContext<'_>) {
+    fn wind(&mut self, ctx: &mut Context<'_, Self>) {
         self.due = Some(ctx.now() + self.period);
-        ctx.set_timer("tick", self.period);
+        ctx.set_timer(self.period, Tick);
     }
 }
 
-impl Entity for Metronome {
-    const KIND: &'static str = "metronome";
-    /// A new period.
-    type Call = Option<Duration>;
-    type Reply = Vec<Option<Duration>>;
+impl Durable for Metronome {
+    const KIND: &str = "metronome";
+    type Event = Never;
+}
 
-    async fn call(&mut self, period: Self::Call, ctx: &mut EntityContext<'_>) -> Self::Reply {
+handlers! {
+    Metronome {
+        calls { NewPeriod = "new-period" }
+        timers { Tick = "tick" }
+    }
+}
+
+type NewPeriod = Option<Duration>;
+
+impl Handle<NewPeriod> for Metronome {
+    type Reply = Vec<Option<Duration>>;
+    type Error = Never;
+
+    async fn handle(
+        &mut self,
+        period: NewPeriod,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<Self::Reply, Stop<Never>> {
         if let Some(period) = period {
             self.period = period;
             self.wind(ctx);
         }
-        self.delays.clone()
+        Ok(self.delays.clone())
     }
+}
 
-    async fn timer(&mut self, _: &str, ctx: &mut EntityContext<'_>) {
+#[derive(Serialize, Deserialize)]
+struct Tick;
+
+impl OnTimer<Tick> for Metronome {
+    async fn on_timer(&mut self, _: Tick, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
         self.delays.push(self.due.and_then(|due| ctx.now().duration_since(due).ok()));
         ctx.publish(&Topic::new("ticks").expect("a name"), &());
         if self.delays.len() < TICKS {
             self.wind(ctx);
         }
+        Ok(())
     }
 }
 
 /// Registers the name `punctual` if every tick was.
 pub(crate) async fn measure(inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
+    let hosting = Hosting::<Metronome>::on(setup.shared::<Simulated>()).shards(1);
     // Entities stop between slow ticks.
-    let builder = Entities::<Metronome>::builder().shards(1).idle_timeout(Duration::from_millis(200));
-    let Ok(metronomes) = builder.store(setup.shared::<Simulated>()).host(&node).await else { return };
+    let hosting = hosting.set(|it| it.idle_timeout(Duration::from_millis(200)));
+    let Ok(metronomes) = hosting.host(&node).await else { return };
 
     for period in [0, 30, 250, 610, 1_330].map(Duration::from_millis) {
         let key = format!("{period:?}");

@@ -7,13 +7,14 @@ use futures_util::future::join_all;
 use regatta::cluster::{FencingToken, NotReady, Quorum};
 use regatta::{ClusterNode, always, sometimes};
 use regatta_entities::store::{RosterStore, SharedStore, Simulated};
-use regatta_entities::{Entities, EntitiesBuilder, HostError};
+use regatta_entities::{EntitiesBuilder, HostError};
 use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
 use serde::Deserialize;
 use tokio::time::sleep;
 
 use super::environments::{Environment, OTHER_KEYS, copy_roster, lists};
 use super::way::{Faults, Way};
+use crate::kind::{Hosting, Kind};
 use crate::{Counter, KEYS, Operation};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
@@ -41,12 +42,12 @@ async fn host_and_lead(mut inbox: Inbox, setup: Setup) {
             .expect("it is a name");
     }
 
-    let mut builder = builder(&setup);
+    let mut hosting = hosting(&setup);
     if setup.number("reads_on_lease", 0) == 1 {
-        builder = builder.reads_on_lease();
+        hosting = hosting.set(EntitiesBuilder::reads_on_lease);
     }
     let serve = async {
-        let hosted = if is_host { builder.host(&node).await } else { Ok(Entities::new(node.runtime())) };
+        let hosted = if is_host { hosting.host(&node).await } else { Ok(Kind::new(node.runtime())) };
         match hosted {
             Ok(counters) => probe(&setup, counters).await,
             Err(HostError::Leaving) => std::future::pending().await,
@@ -62,17 +63,16 @@ async fn host_and_lead(mut inbox: Inbox, setup: Setup) {
     }
 }
 
-fn builder(setup: &Setup) -> EntitiesBuilder<Counter> {
-    Entities::builder()
+fn hosting(setup: &Setup) -> Hosting<Counter> {
+    Hosting::on(Way::of(setup))
         .shards(setup.number("shards", 6) as u32)
-        .start_timeout(Duration::MAX)
-        .store(Way::of(setup))
+        .set(|it| it.start_timeout(Duration::MAX))
 }
 
 /// Hosts the counters of the other environment, and changes them. It has the state `apart` while every key answers.
 async fn host_apart(setup: &Setup, node: &ClusterNode) {
     copy_roster(setup).await;
-    let Ok(counters) = builder(setup).host(node).await else { return };
+    let Ok(counters) = hosting(setup).host(node).await else { return };
 
     let keys: Vec<String> = (0..KEYS).map(|key| format!("{OTHER_KEYS}-{key}")).collect();
     loop {
@@ -82,7 +82,7 @@ async fn host_apart(setup: &Setup, node: &ClusterNode) {
     }
 }
 
-async fn probe(setup: &Setup, counters: Entities<Counter>) {
+async fn probe(setup: &Setup, counters: Kind<Counter>) {
     let counters = counters.with_timeout(Duration::from_secs(1));
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key-{key}")).collect();
     loop {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use regatta::attach::GetHealth;
 use regatta::cluster::ConfirmName;
-use regatta_entities::Entities;
 use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
 use tokio::time::{sleep, timeout};
 
+use crate::kind::Kind;
 use crate::{Counter, Operation};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
@@ -21,7 +21,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
 /// and `failed` once a call has failed.
 async fn insist(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    let counters = Entities::<Counter>::new(node.runtime());
+    let counters = Kind::<Counter>::new(node.runtime());
     let limit = Duration::from_millis(setup.number("limit_ms", 7_000));
     inbox.next().await;
 

@@ -1,16 +1,17 @@
 //! The bank under faults: its processes, and the scenario file of a seed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_entities::HostError;
 use regatta_entities::store::Simulated;
-use regatta_entities::{Entities, EntitiesBuilder, Entity, HostError};
+use regatta_entities::typed::Durable;
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
 use regatta_harness::linear::{self, Keyed};
 
 use super::rig::pick;
 use super::way::Way;
 use crate::bank::{self, Giro, Order, Readers, Savings};
+use crate::kind::{Hosting, Kind};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     let transfers = linear::from_fn(0, |count: &mut u64, _: &Order| {
@@ -35,7 +36,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
 /// Hosts, and leaves at its first message.
 async fn host(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    match bank::host(&node, builder(&setup, 0), builder(&setup, setup.number("more_shards", 1) as u32)).await
+    match bank::host(&node, hosting(&setup, 0), hosting(&setup, setup.number("more_shards", 1) as u32)).await
     {
         Ok(()) | Err(HostError::Leaving) => {}
         Err(error) => panic!("{error}"),
@@ -45,13 +46,14 @@ async fn host(mut inbox: Inbox, setup: Setup) {
     }
 }
 
-fn builder<E: Entity>(setup: &Setup, more_shards: u32) -> EntitiesBuilder<E> {
-    Entities::builder()
-        .store(Arc::new(Way::of(setup)))
-        .shards(setup.number("shards", 4) as u32 + more_shards)
-        .idle_timeout(Duration::from_millis(setup.number("idle_ms", 200)))
-        .entities_max(setup.number("entities_max", u64::MAX))
-        .backlog_max(setup.number("backlog_max", u64::MAX))
+fn hosting<E: Durable>(setup: &Setup, more_shards: u32) -> Hosting<E> {
+    let setup = setup.clone();
+    Hosting::on(Way::of(&setup)).set(move |it| {
+        it.shards(setup.number("shards", 4) as u32 + more_shards)
+            .idle_timeout(Duration::from_millis(setup.number("idle_ms", 200)))
+            .entities_max(setup.number("entities_max", u64::MAX))
+            .backlog_max(setup.number("backlog_max", u64::MAX))
+    })
 }
 
 async fn read(inbox: Inbox, setup: Setup) {
@@ -80,10 +82,10 @@ fn draw(random: &mut Random) -> (String, Order) {
 async fn perform(client: Client, (from, order): (String, Order)) -> Result<u64, Failure> {
     let runtime = client.context.runtime();
     let replied = match from.split_once('/').expect("it has a kind") {
-        (Giro::KIND, key) => Entities::<Giro>::new(runtime).call(key, order).await,
+        (Giro::KIND, key) => Kind::<Giro>::new(runtime).call(key, order).await,
         (_, key) => {
             let id = format!("{}-{}", runtime.incarnation().raw(), runtime.new_reference().raw());
-            Entities::<Savings>::new(runtime).call_once(key, &id, order).await
+            Kind::<Savings>::new(runtime).call_once(key, &id, order).await
         }
     };
     replied.map_err(|error| Failure::new(error.may_have_happened(), &error))

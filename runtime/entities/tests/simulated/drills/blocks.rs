@@ -11,7 +11,7 @@ pub(super) async fn twice(mut rig: Rig) {
     rig.shards = 2;
     let key = rig.pick(&["k".to_owned(), "é".repeat(200)]);
     for node in [1, 2] {
-        rig.host_on(node, rig.builder::<Purse>(node).blocked_timeout(ms(1_000))).await;
+        rig.host_on(node, rig.hosting::<Purse>(node).set(|it| it.blocked_timeout(ms(1_000)))).await;
     }
     let purses = rig.caller::<Purse>().with_timeout(ms(500));
 

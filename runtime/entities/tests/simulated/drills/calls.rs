@@ -5,20 +5,21 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use regatta::server::Codec;
+use regatta_entities::Cause;
 use regatta_entities::store::Store;
-use regatta_entities::{Cause, Entities, Request};
 use tokio::time::{sleep, timeout};
 
+use crate::kind::{Kind, Request};
 use crate::simulated::rig::purse::{Do, KIND, Purse, events};
 use crate::simulated::rig::{Rig, fails_with, failure, ms};
 
 /// One key, and what it must hold.
 struct Reference {
-    purses: Entities<Purse>,
+    purses: Kind<Purse>,
     key: String,
     count: u64,
     /// The requests that were no reads, each with its reply.
-    written: Vec<(Request<Purse>, u64)>,
+    written: Vec<(Request<Purse, Do>, u64)>,
     /// The counts that it has published.
     told: Vec<u64>,
 }
@@ -30,7 +31,7 @@ pub(super) async fn sequence(mut rig: Rig) {
     let has_faults = rig.random.happens(0.3);
     let mut feed = events().subscribe(rig.nodes[0].runtime());
     let purses = rig
-        .host(|it| {
+        .host(move |it| {
             it.state_bytes_max(bytes_max)
                 .idle_timeout(idle)
                 .entities_max(entities_max)
@@ -87,7 +88,7 @@ pub(super) async fn sequence(mut rig: Rig) {
 
 impl Reference {
     async fn write(&mut self, call: Do) {
-        let mut request = self.request(&call);
+        let mut request = self.request(call.clone());
         if !matches!(call, Do::Tell) {
             self.count += 1;
         }
@@ -96,7 +97,7 @@ impl Reference {
     }
 
     async fn drop_and_resend(&mut self) {
-        let mut request = self.request(&Do::Add);
+        let mut request = self.request(Do::Add);
         same!(request.send().now_or_never(), None, "a reply waits for its commit");
         self.count += 1;
         same!(request.send().await, Ok(self.count), "a call takes effect once");
@@ -105,7 +106,7 @@ impl Reference {
 
     /// Tries a state of one byte above the limit, and one at it.
     async fn fill(&mut self, bytes_max: usize) {
-        let full: Purse = Purse { count: self.count + 1, ballast: "x".repeat(bytes_max) };
+        let full = Purse { count: self.count + 1, ballast: "x".repeat(bytes_max) };
         let excess = Codec::Cbor.encode(&full).expect("it has an encoding").len() - bytes_max;
 
         let above = Do::Keep(full.ballast[excess - 1..].to_owned());
@@ -115,7 +116,7 @@ impl Reference {
     }
 
     async fn burst(&mut self, calls: u64) {
-        let mut requests: Vec<_> = (0..calls).map(|_| self.request(&Do::Add)).collect();
+        let mut requests: Vec<_> = (0..calls).map(|_| self.request(Do::Add)).collect();
         let replies = join_all(requests.iter_mut().map(Request::send)).await;
         let mut handled: Vec<_> = replies.into_iter().zip(requests).collect();
         handled.sort_by_key(|(reply, _)| reply.clone().ok());
@@ -138,11 +139,11 @@ impl Reference {
         }
     }
 
-    fn request(&self, call: &Do) -> Request<Purse> {
-        self.purses.request(&self.key, call).expect("the key is valid")
+    fn request(&self, call: Do) -> Request<Purse, Do> {
+        self.purses.request(&self.key, call)
     }
 
-    fn note(&mut self, request: Request<Purse>) {
+    fn note(&mut self, request: Request<Purse, Do>) {
         self.written.push((request, self.count));
         self.told.push(self.count);
     }

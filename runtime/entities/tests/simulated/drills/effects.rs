@@ -14,7 +14,7 @@ pub(super) async fn attempts(mut rig: Rig) {
     // The concurrency is that of one host, so all keys must be on one.
     rig.shards = 1;
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_mail(it, &attempts)).await;
+    let pads = rig.host_with::<Pad>(|it| with_mail(it, &attempts)).await;
 
     tell(&pads, "third", Do::Mail(Mail::FailsUntil(3))).await;
     has_notes(&pads, "third", "3", 5_200).await;

@@ -11,7 +11,7 @@ use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn once(mut rig: Rig) {
     let idle = ms(rig.pick(&[4, 60_000]));
-    let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(idle).reads_on_lease()).await;
+    let pads = rig.host::<Pad>(move |it| it.idle_timeout(idle).reads_on_lease()).await;
     let once = async |key: &str, id: &str, order| {
         pads.call_once(key, id, order).await.map_err(|it| it.cause().clone())
     };

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_entities::{Entities, EntitiesBuilder};
 use tokio::time::{Instant, sleep};
 
+use crate::kind::Kind;
 use crate::simulated::rig::pad::{Do, Pad, tell};
 use crate::simulated::rig::purse::{self, Purse};
 use crate::simulated::rig::{Rig, ms};
@@ -39,10 +39,10 @@ pub(super) async fn neighbours(mut rig: Rig) {
     if rig.random.happens(0.3) {
         troubles.push(rig.pick(&TROUBLES));
     }
-    let counters = rig.host::<Counter>(EntitiesBuilder::outbox).await;
+    let counters = rig.host::<Counter>(|it| it).await;
     for node in 0..rig.nodes.len() {
-        rig.host_on(node, rig.builder::<Pad>(node).outbox()).await;
-        rig.host_on(node, rig.builder::<Purse>(node)).await;
+        rig.host_on(node, rig.hosting::<Pad>(node)).await;
+        rig.host_on(node, rig.hosting::<Purse>(node)).await;
     }
     sleep(ms(3_000)).await;
 
@@ -96,7 +96,7 @@ impl Trouble {
 }
 
 /// Of calls that last for longer than a kind stays apart after one incident.
-async fn median_and_p90(counters: &Entities<Counter>) -> [Duration; 2] {
+async fn median_and_p90(counters: &Kind<Counter>) -> [Duration; 2] {
     let mut times = Vec::new();
     for turn in 0..100 {
         let begun = Instant::now();

@@ -11,13 +11,13 @@ use crate::simulated::way::BAD;
 
 pub(super) async fn order(mut rig: Rig) {
     let idle = ms(rig.pick(&[4, 60_000]));
-    let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(idle)).await;
+    let pads = rig.host::<Pad>(move |it| it.idle_timeout(idle)).await;
     for key in ["a", "b", "\0", "a/b", &"ü".repeat(256)] {
         tell(&pads, "a", send(key, [note("hello")])).await;
         has_notes(&pads, key, "hello", 10).await;
     }
     tell(&pads, "asker", Do::Ask("b".to_owned(), Box::new(Do::Read))).await;
-    has_notes(&pads, "asker", r#"Some(("pad", "b")) says hello to Read"#, 25).await;
+    has_notes(&pads, "asker", r#"Some("b") says hello to Read"#, 25).await;
 
     let count = rig.pick(&[2, 256, 300]);
     rig.faults.loses_reply.store(true, Relaxed);

@@ -14,7 +14,7 @@ pub(super) async fn for_all(mut rig: Rig) {
     at_the_start(&rig).await;
     let reads_on_lease = rig.random.happens(0.5);
     let patience = ms(rig.pick(&[400, 3_000]));
-    let purses = rig.host::<Purse>(|it| if reads_on_lease { it.reads_on_lease() } else { it }).await;
+    let purses = rig.host::<Purse>(move |it| if reads_on_lease { it.reads_on_lease() } else { it }).await;
     let hasty = purses.with_timeout(patience);
     let owners = rig.owners();
     rig.is_at_rest().await;
@@ -29,7 +29,7 @@ pub(super) async fn for_all(mut rig: Rig) {
         );
 
         let begun = Instant::now();
-        let mut request = hasty.request("k", &Do::Add).expect("the key is valid");
+        let mut request = hasty.request("k", Do::Add);
         fails_with(&request.send().await, "the store has failed: the simulated store is away");
         let waited = begun.elapsed();
         always!(waited.abs_diff(patience) <= patience / 10, "a call waits until its deadline", "{waited:?}");
@@ -55,7 +55,7 @@ async fn at_the_start(rig: &Rig) {
         rig.reports("waits for the store").await;
     };
 
-    let host = rig.builder::<Purse>(0).start_timeout(ms(1_000)).host(&rig.nodes[0]);
+    let host = rig.hosting::<Purse>(0).set(|it| it.start_timeout(ms(1_000))).host(&rig.nodes[0]);
     let (result, ()) = tokio::join!(biased; host, meanwhile);
     let has_waited = matches!(result, Err(HostError::Store(_))) && begun.elapsed().as_secs() == 1;
     always!(has_waited, "`host` waits for the store until `start_timeout`", "{result:?}");

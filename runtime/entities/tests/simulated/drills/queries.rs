@@ -6,15 +6,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::join_all;
 use regatta::always;
 use regatta_entities::store::{Sql, SqlStore};
-use regatta_entities::{Entities, EntitiesBuilder, Projection, QueryError, Start};
+use regatta_entities::{Projection, QueryError, Start};
 use tokio::time::{sleep, timeout};
 
-use crate::simulated::rig::mail::{Attempts, with_mail};
+use crate::kind::Kind;
 use crate::simulated::rig::pad::{Do, Mail, Pad, drain, events, has_text, note, tell};
 use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn feed(rig: Rig) {
-    let pads = rig.host::<Pad>(|it| it.outbox().feed_retention(ms(20_000), 4)).await;
+    let pads = rig.host::<Pad>(|it| it.feed_retention(ms(20_000), 4)).await;
     tell(&pads, "a", note(1)).await;
     let mut all = pads.feed(Start::Now).await.expect("a feed");
     let mut one = pads.feed_of("b", Start::Oldest).await.expect("a feed");
@@ -30,7 +30,7 @@ pub(super) async fn feed(rig: Rig) {
         "a reader can begin with the oldest event"
     );
 
-    let elsewhere = Entities::new(rig.nodes[rig.nodes.len() - 1].runtime());
+    let elsewhere = Kind::new(rig.nodes[rig.nodes.len() - 1].runtime());
     same!(
         events(&elsewhere, Start::After(early.clone())).await,
         Ok("b:2,c:3".to_owned()),
@@ -83,7 +83,7 @@ pub(super) async fn feed(rig: Rig) {
 
 /// The store is silent for the host on the reader's node.
 pub(super) async fn silence(rig: Rig) {
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     let mut feed = pads.feed(Start::Now).await.expect("a feed");
     tell(&pads, "a", note(1)).await;
 
@@ -128,8 +128,9 @@ impl<const VERSION: u32> Projection for Notes<VERSION> {
 pub(super) async fn projections(rig: Rig) {
     let last = rig.nodes.len() - 1;
     let pads = rig.caller::<Pad>();
-    rig.host_on(last, rig.builder(last).shards(1).projection::<Notes<1>>().feed_retention(ms(6_000), 9_999))
-        .await;
+    let hosting =
+        rig.hosting(last).shards(1).projection::<Notes<1>>().set(|it| it.feed_retention(ms(6_000), 9_999));
+    rig.host_on(last, hosting).await;
     let run = async |sql| {
         rig.store.transact(Sql::new("UPDATE regatta_projections SET name = name"), vec![Sql::new(sql)]).await
     };
@@ -167,7 +168,7 @@ pub(super) async fn projections(rig: Rig) {
     same!(rig.concerns().await, "", "trouble is reported only while it lasts");
 
     // A rolling upgrade, in which the hosts differ.
-    rig.host_on(0, rig.builder(0).shards(1).projection::<Notes<2>>()).await;
+    rig.host_on(0, rig.hosting(0).shards(1).projection::<Notes<2>>()).await;
     sleep(ms(500)).await;
     run("DELETE FROM regatta_projections").await.expect("it runs");
     sleep(ms(1_500)).await;
@@ -193,19 +194,19 @@ async fn has_rows(rig: &Rig, version: u32, count: u64) {
 /// A new version, on a database that is slow and fails long transactions. The rebuild outlasts the retention of the feed.
 pub(super) async fn rebuilds(rig: Rig) {
     let pads = rig.caller::<Pad>();
-    let builder = |node| rig.builder(node).shards(8).feed_retention(ms(4_000), 9_999);
-    rig.host_on(2, with_mail(builder(2), &Attempts::default()).projection::<Notes<1>>()).await;
+    let hosting = |node| rig.hosting(node).shards(8).set(|it| it.feed_retention(ms(4_000), 9_999));
+    rig.host_on(2, hosting(2).projection::<Notes<1>>()).await;
     let keys = Vec::from_iter((0..600).map(|key| key.to_string()));
     join_all(keys.iter().map(|key| tell(&pads, key, note("first")))).await;
     tell(&pads, "k", Do::Mail(Mail::FailsUntil(9))).await;
     rig.nodes[2].leave(ms(2_000)).await;
 
     rig.faults.is_sql_slow.store(true, Relaxed);
-    rig.host_on(0, builder(0).projection::<Notes<2>>()).await;
+    rig.host_on(0, hosting(0).projection::<Notes<2>>()).await;
     for key in &keys[..200] {
         tell(&pads, key, note("second")).await;
         sleep(ms(200)).await;
     }
-    // One more for the result of the mail, which has no function on this host and is given up at its deadline.
+    // One more for the result of the mail, which is given up at its deadline.
     has_rows(&rig, 2, 801).await;
 }

@@ -2,32 +2,46 @@
 
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_entities::{Cause, Entities, Entity, EntityContext};
+use regatta_entities::Cause;
+use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use crate::kind::Kind;
 use crate::simulated::rig::{Rig, ms};
 
 /// Counts its calls.
 #[derive(Default, Serialize, Deserialize)]
 struct Hop(u64);
 
-impl Entity for Hop {
-    const KIND: &'static str = "hop";
-    /// The keys that are still to be visited.
-    type Call = Vec<usize>;
+impl Durable for Hop {
+    const KIND: &str = "hop";
+    type Event = Never;
+}
+
+handlers! {
+    Hop {
+        calls { Route = "route" }
+    }
+}
+
+/// The keys that are still to be visited.
+type Route = Vec<usize>;
+
+impl Handle<Route> for Hop {
     /// The count of the last entity, or the cycle.
     type Reply = Result<u64, String>;
+    type Error = Never;
 
-    async fn call(&mut self, route: Vec<usize>, ctx: &mut EntityContext<'_>) -> Self::Reply {
+    async fn handle(
+        &mut self,
+        route: Route,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<Self::Reply, Stop<Never>> {
         self.0 += 1;
         // Long enough for the callers to search for a cycle.
         sleep(ms(30)).await;
-        if route.is_empty() {
-            Ok(self.0)
-        } else {
-            Box::pin(visit(&Entities::new(ctx.runtime()), route)).await
-        }
+        Ok(if route.is_empty() { Ok(self.0) } else { visit(&Kind::new(ctx.runtime()), route).await })
     }
 }
 
@@ -57,7 +71,7 @@ pub(super) async fn routes(mut rig: Rig) {
     }
 }
 
-async fn visit(hops: &Entities<Hop>, route: Vec<usize>) -> Result<u64, String> {
+async fn visit(hops: &Kind<Hop>, route: Route) -> Result<u64, String> {
     hops.call(&route[0].to_string(), route[1..].to_vec()).await.map_err(|error| match error.cause() {
         Cause::Cycle(path) if !error.may_have_happened() => path.clone(),
         _ => error.to_string(),

@@ -4,20 +4,23 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_entities::{Entities, EntitiesBuilder, Entity};
+use regatta_entities::typed::Durable;
 use tokio::time::{Instant, sleep};
 
 use crate::Counter;
-use crate::simulated::rig::mail::{Attempts, take_counts, with_mail};
-use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, note, send, tell};
-use crate::simulated::rig::purse::{self, Purse};
+use crate::kind::Hosting;
+use crate::simulated::rig::mail::{Attempts, take_counts, with_effects, with_mail};
+use crate::simulated::rig::pad::{Do, Mail, Pad, PlainPad, has_notes, note, send, tell};
+use crate::simulated::rig::purse::{self, Purse, Timer};
 use crate::simulated::rig::{Rig, ms};
 use crate::simulated::way::{BAD, Way};
 
 pub(super) async fn within_a_node(rig: Rig) {
     let attempts = Attempts::default();
     let is_allowed = rig.setup().seed.is_multiple_of(2);
-    let pads = rig.host::<Pad>(|it| with_mail(it, &attempts).direct_messages(is_allowed)).await;
+    let pads = rig
+        .host_with::<Pad>(|it| with_mail(it, &attempts).set(move |it| it.direct_messages(is_allowed)))
+        .await;
     join_all(["a", "b", "c"].map(|key| tell(&pads, key, Do::Read))).await;
 
     let begun = Instant::now();
@@ -39,9 +42,9 @@ pub(super) async fn within_a_node(rig: Rig) {
 
 pub(super) async fn with_an_extension(rig: Rig) {
     let has_extension = rig.setup().seed.is_multiple_of(2);
-    // The builder of the rig allows direct messages, and this test is about the default.
-    let builder = Entities::<Pad>::builder().shards(rig.shards).store(Way::of(rig.setup())).outbox();
-    rig.host_on(0, if has_extension { builder.extension("a client of some API") } else { builder }).await;
+    // The rig allows direct messages, and this test is about the default.
+    let hosting = with_effects(Hosting::<Pad>::on(Way::of(rig.setup()))).shards(rig.shards);
+    rig.host_on(0, if has_extension { hosting.extension("a client of some API") } else { hosting }).await;
     rig.spread(&[0], ms(3_000)).await;
 
     // A receiver that has to load would miss the commit of its sender.
@@ -58,7 +61,7 @@ pub(super) async fn with_an_extension(rig: Rig) {
 
 pub(super) async fn between_nodes(mut rig: Rig) {
     rig.shards = 16;
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     let keys = Vec::from_iter((0..12).map(|key| key.to_string()));
     join_all(keys.iter().map(|key| tell(&pads, key, Do::Read))).await;
 
@@ -73,7 +76,7 @@ pub(super) async fn between_nodes(mut rig: Rig) {
 
 pub(super) async fn refused_sender(rig: Rig) {
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_mail(it, &attempts)).await;
+    let pads = rig.host_with::<Pad>(|it| with_mail(it, &attempts)).await;
     join_all([BAD, "b", "c", "d"].map(|key| tell(&pads, key, Do::Read))).await;
 
     let passed_on = send("c", [note("message")]);
@@ -115,17 +118,17 @@ pub(super) async fn equal_keys(mut rig: Rig) {
     // The leader comes late on the first nodes, so the other kind has made its own choices by then.
     let last = rig.nodes.len() - 1;
     for node in 0..last {
-        rig.host_on(node, rig.builder::<Purse>(node)).await;
+        rig.host_on(node, rig.hosting::<Purse>(node)).await;
         sleep(ms(2_000)).await;
     }
     for node in (0..last).rev() {
-        rig.host_on(node, rig.builder::<Counter>(node)).await;
+        rig.host_on(node, rig.hosting::<Counter>(node)).await;
     }
     sleep(ms(5_000)).await;
     are_together(&rig);
 
-    rig.host_on(last, rig.builder::<Purse>(last)).await;
-    rig.host_on(last, rig.builder::<Counter>(last)).await;
+    rig.host_on(last, rig.hosting::<Purse>(last)).await;
+    rig.host_on(last, rig.hosting::<Counter>(last)).await;
     sleep(ms(3_000)).await;
     are_together(&rig);
     always!(rig.owners().contains(&Some(rig.nodes[last].name().to_owned())), "a host that joins gets shards");
@@ -136,13 +139,13 @@ pub(super) async fn equal_keys(mut rig: Rig) {
 }
 
 pub(super) async fn idle(rig: Rig) {
-    let purses = rig.host::<Purse>(|it| it.outbox().idle_timeout(ms(100))).await;
-    rig.host_on(0, rig.builder::<Pad>(0).outbox()).await;
-    rig.host_on(0, rig.builder::<Counter>(0).outbox()).await;
+    let purses = rig.host::<Purse>(|it| it.idle_timeout(ms(100))).await;
+    rig.host_on(0, rig.hosting::<PlainPad>(0)).await;
+    rig.host_on(0, rig.hosting::<Counter>(0)).await;
     sleep(ms(10_000)).await;
 
     let before = rig.faults.operations.load(Relaxed);
-    same!(purses.call("k", purse::Do::Set("t".to_owned(), ms(45_000))).await, Ok(0), "a call succeeds");
+    same!(purses.call("k", purse::Do::Set(Timer::Plain, ms(45_000))).await, Ok(0), "a call succeeds");
     sleep(ms(44_000)).await;
     // One check of the epochs and one count of the backlog in each second, and a few looks for timers.
     let operations = rig.faults.operations.load(Relaxed) - before;

@@ -17,7 +17,7 @@ use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn turns(rig: Rig) {
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_webhooks(it, &attempts)).await;
+    let pads = rig.host_with::<Pad>(|it| with_webhooks(it, &attempts)).await;
     let count_of = |key: &str| attempts.lock().iter().filter(|(other, _)| other == key).count();
     tell(&pads, "dead", Do::Webhooks(1_000, HOUR)).await;
     sleep(ms(100)).await;
@@ -41,14 +41,14 @@ pub(super) async fn rate(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
     for node in 0..2 {
-        rig.host_on(node, with_texts(rig.builder(node).shards(6), &attempts)).await;
+        rig.host_on(node, with_texts(rig.hosting::<Pad>(node).shards(6), &attempts)).await;
     }
     let keys = Vec::from_iter((0..10).map(|key| key.to_string()));
     join_all(keys.iter().map(|key| tell(&pads, key, Do::Texts(40)))).await;
 
     // One host more, and then one less: that which spaces the attempts, unless the test runs on it.
     sleep(ms(2_000)).await;
-    rig.host_on(2, with_texts(rig.builder(2).shards(6), &attempts)).await;
+    rig.host_on(2, with_texts(rig.hosting::<Pad>(2).shards(6), &attempts)).await;
     sleep(ms(2_000)).await;
     rig.nodes[1].leave(ms(2_000)).await;
     sleep(ms(6_500)).await;
@@ -61,7 +61,7 @@ pub(super) async fn rate(rig: Rig) {
 
 pub(super) async fn pauses(rig: Rig) {
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_mail(it, &attempts)).await;
+    let pads = rig.host_with::<Pad>(|it| with_mail(it, &attempts)).await;
 
     tell(&pads, "asks", Do::Mail(Mail::Pauses(ms(6_000)))).await;
     sleep(ms(5_900)).await;
@@ -84,7 +84,7 @@ pub(super) async fn pauses(rig: Rig) {
 pub(super) async fn leave(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
-    rig.host_on(2, with_webhooks(rig.builder(2), &attempts)).await;
+    rig.host_on(2, with_webhooks(rig.hosting::<Pad>(2), &attempts)).await;
     let keys = Vec::from_iter((0..20).map(|key| key.to_string()));
     join_all(keys[..10].iter().map(|key| tell(&pads, key, Do::Webhooks(1, ms(4_000))))).await;
 
@@ -94,9 +94,9 @@ pub(super) async fn leave(rig: Rig) {
     always!(left.is_complete(), "a node that leaves waits for its effects", "{left:?}");
     same!(rig.store.backlog(99).await, Ok(10), "a node that leaves commits the results of its effects");
 
-    rig.host_on(1, with_webhooks(rig.builder(1), &attempts)).await;
+    rig.host_on(1, with_webhooks(rig.hosting::<Pad>(1), &attempts)).await;
     join_all(keys[10..].iter().map(|key| tell(&pads, key, Do::Webhooks(1, ms(8_000))))).await;
-    rig.host_on(0, with_webhooks(rig.builder(0), &attempts)).await;
+    rig.host_on(0, with_webhooks(rig.hosting::<Pad>(0), &attempts)).await;
     sleep(ms(1_000)).await;
 
     let calls = async {
@@ -138,9 +138,9 @@ pub(super) async fn corrected_clock(rig: Rig) {
 /// The attempt runs on node 1, and node 0 can take its shard.
 async fn begin_endless_attempt(rig: &Rig) -> Attempts {
     let attempts = Attempts::default();
-    rig.host_on(1, with_webhooks(rig.builder(1).shards(1), &attempts)).await;
+    rig.host_on(1, with_webhooks(rig.hosting::<Pad>(1).shards(1), &attempts)).await;
     tell(&rig.caller(), "k", Do::Webhooks(1, HOUR)).await;
-    rig.host_on(0, with_webhooks(rig.builder(0).shards(1), &attempts)).await;
+    rig.host_on(0, with_webhooks(rig.hosting::<Pad>(0).shards(1), &attempts)).await;
     attempts
 }
 
@@ -148,7 +148,7 @@ pub(super) async fn deadline(mut rig: Rig) {
     rig.shards = 1;
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
-    rig.host_on(2, with_mail(rig.builder(2), &attempts)).await;
+    rig.host_on(2, with_mail(rig.hosting::<Pad>(2), &attempts)).await;
     tell(&pads, "late", Do::Mail(Mail::Takes(HOUR))).await;
     let deadline = Instant::now() + Mail::DEADLINE;
 
@@ -157,7 +157,7 @@ pub(super) async fn deadline(mut rig: Rig) {
     rig.nodes[0].runtime().register("entity-turn", pid).expect("the name is free");
     sleep(ms(100)).await;
     rig.nodes[2].shutdown();
-    rig.host_on(0, with_mail(rig.builder(0), &attempts)).await;
+    rig.host_on(0, with_mail(rig.hosting::<Pad>(0), &attempts)).await;
 
     sleep(ms(25_000)).await;
     let late = attempts.lock().iter().filter(|(_, begun)| *begun > deadline).count();
@@ -171,7 +171,7 @@ pub(super) async fn restore(rig: Rig) {
     let pads = rig.caller::<Pad>();
     let later = |order| Do::Later(Box::new(order));
     let charge = || Do::Mail(Mail::FailsUntil(0));
-    rig.host_on(2, with_mail(rig.builder(2), &attempts)).await;
+    rig.host_on(2, with_mail(rig.hosting::<Pad>(2), &attempts)).await;
     tell(&pads, "order", later(send("card", [later(charge())]))).await;
 
     let mut backup = Vec::new();
@@ -182,7 +182,7 @@ pub(super) async fn restore(rig: Rig) {
 
     let restored = Arc::<Simulated>::default();
     import(&restored, "pad", Some(7), Cursor::new(backup)).await.expect("it is imported");
-    rig.host_on(0, with_mail(rig.builder(0), &attempts).store(restored).shards(7)).await;
+    rig.host_on(0, with_mail(rig.hosting::<Pad>(0), &attempts).store(restored).shards(7)).await;
     pads.call_once("client", "id", charge()).await.expect("a reply");
     has_notes(&pads, "card", "1", 3_500).await;
     same!(take_counts(&attempts), [4, 2], "an effect that is made again after a restore has the same key");

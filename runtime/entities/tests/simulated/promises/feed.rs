@@ -6,32 +6,33 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use regatta_entities::store::Simulated;
 use regatta_entities::transfer::{export, import};
-use regatta_entities::{Cursor, Entities, QueryError, Start};
+use regatta_entities::{Cursor, QueryError, Start};
 use tokio::time::sleep;
 
+use crate::kind::Kind;
 use crate::simulated::rig::pad::{Pad, drain, events, note, tell};
 use crate::simulated::rig::{Rig, ms};
 
 /// The events of a key behind a cursor.
-async fn resume(pads: &Entities<Pad>, key: &str, cursor: &Cursor) -> Result<String, QueryError> {
+async fn resume(pads: &Kind<Pad>, key: &str, cursor: &Cursor) -> Result<String, QueryError> {
     drain(&mut pads.feed_of(key, Start::After(cursor.clone())).await?).await
 }
 
 /// Emits an event of a key, and returns the cursor that a stream gives with it.
-async fn last_id(pads: &Entities<Pad>, key: &str) -> Cursor {
+async fn last_id(pads: &Kind<Pad>, key: &str) -> Cursor {
     let mut stream = pads.feed_of(key, Start::Now).await.expect("a feed").into_stream();
     tell(pads, key, note("seen")).await;
     stream.next().await.expect("it goes on").expect("an event").1
 }
 
-async fn note_each(pads: &Entities<Pad>, keys: impl IntoIterator<Item = impl ToString>) {
+async fn note_each(pads: &Kind<Pad>, keys: impl IntoIterator<Item = impl ToString>) {
     join_all(keys.into_iter().map(async |key| tell(pads, &key.to_string(), note("more")).await)).await;
 }
 
 pub(super) async fn restore(rig: Rig) {
     let pads = rig.caller::<Pad>();
-    let builder = |node| rig.builder::<Pad>(node).shards(4).outbox().feed_retention(ms(600_000), 60);
-    rig.host_on(2, builder(2)).await;
+    let hosting = |node| rig.hosting::<Pad>(node).shards(4).set(|it| it.feed_retention(ms(600_000), 60));
+    rig.host_on(2, hosting(2)).await;
     note_each(&pads, 0..20).await;
     let kept = pads.feed(Start::Now).await.expect("a feed").cursor();
     let mut backup = Vec::new();
@@ -46,7 +47,7 @@ pub(super) async fn restore(rig: Rig) {
 
     let restored = Arc::<Simulated>::default();
     import(&restored, "pad", None, std::io::Cursor::new(backup)).await.expect("it is imported");
-    rig.host_on(0, builder(0).store(restored)).await;
+    rig.host_on(0, hosting(0).store(restored)).await;
 
     // The second time, new events have taken the numbers of the lost ones.
     for expected in ["", "0:more"] {
@@ -69,8 +70,8 @@ pub(super) async fn restore(rig: Rig) {
 
 pub(super) async fn quiet_key(rig: Rig) {
     let pads = rig.caller::<Pad>();
-    let builder = |node| rig.builder::<Pad>(node).shards(1).outbox().feed_retention(ms(600_000), 5);
-    rig.host_on(2, builder(2)).await;
+    let hosting = |node| rig.hosting::<Pad>(node).shards(1).set(|it| it.feed_retention(ms(600_000), 5));
+    rig.host_on(2, hosting(2)).await;
     let quiet = last_id(&pads, "quiet").await;
     let missed = last_id(&pads, "missed").await;
     tell(&pads, "missed", note("unseen")).await;
@@ -82,7 +83,7 @@ pub(super) async fn quiet_key(rig: Rig) {
     };
     overtake().await;
     rig.nodes[2].leave(ms(2_000)).await;
-    rig.host_on(0, builder(0)).await;
+    rig.host_on(0, hosting(0)).await;
     overtake().await;
 
     let resumed = resume(&pads, "quiet", &quiet).await;

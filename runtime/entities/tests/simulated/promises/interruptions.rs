@@ -104,8 +104,8 @@ pub(super) async fn slow_effects(rig: Rig) {
 pub(super) async fn slow_neighbours(rig: Rig) {
     let attempts = Attempts::default();
     let host = async |node| {
-        let jars = rig.host_on(node, Build::First.set(rig.builder(node).shards(1)));
-        join(jars, rig.host_on(node, with_webhooks(rig.builder(node).shards(1), &attempts))).await;
+        let jars = rig.host_on(node, Build::First.set(rig.hosting(node).shards(1)));
+        join(jars, rig.host_on(node, with_webhooks(rig.hosting::<Pad>(node).shards(1), &attempts))).await;
     };
     host(1).await;
     if rig.setup().text("neighbour") == Some("jar") {
@@ -178,7 +178,7 @@ pub(super) async fn cut_off(rig: Rig) {
 }
 
 async fn host(rig: &Rig, node: usize) {
-    rig.host_on(node, with_webhooks(rig.builder(node).shards(1), &Attempts::default())).await;
+    rig.host_on(node, rig.hosting::<Pad>(node).shards(1)).await;
 }
 
 /// Returns the notes that the pad `k` has once the work is done.

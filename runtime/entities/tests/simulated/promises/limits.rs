@@ -13,7 +13,8 @@ pub(super) async fn memory(mut rig: Rig) {
     rig.has_store = rig.random.happens(0.5);
     let max = 1 + rig.random.below(5);
     let idle = ms(rig.pick(&[1_000, 2_400]));
-    let purses = rig.host::<Purse>(|it| it.entities_max(max).idle_timeout(idle)).await.with_timeout(ms(50));
+    let purses =
+        rig.host::<Purse>(move |it| it.entities_max(max).idle_timeout(idle)).await.with_timeout(ms(50));
     sleep(rig.random.up_to(idle)).await;
 
     for key in 0..max + 2 {
@@ -52,7 +53,7 @@ pub(super) async fn queues(mut rig: Rig) {
     let share = rig.pick(&[4 << 10, 16 << 10]);
     // A lower setting counts as 64 KiB.
     let bytes_max = if share == 4 << 10 { 0 } else { 16 * share };
-    let purses = rig.host::<Purse>(|it| it.queued_bytes_max(bytes_max)).await;
+    let purses = rig.host::<Purse>(move |it| it.queued_bytes_max(bytes_max)).await;
     let hasty = purses.with_timeout(ms(100));
     let begun = Instant::now();
 

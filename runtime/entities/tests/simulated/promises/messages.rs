@@ -6,48 +6,40 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use futures_util::future::join_all;
 use regatta::always;
 use regatta_console::Command;
+use regatta_entities::Cause;
 use regatta_entities::store::{OutboxStore, Simulated, Store, StoreId};
-use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity};
+use regatta_entities::typed::Durable;
 use tokio::time::{Instant, sleep};
 
 use crate::Counter;
-use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, has_text, note, send, tell};
+use crate::simulated::rig::pad::{Do, Pad, has_notes, has_text, note, send, tell};
 use crate::simulated::rig::{Rig, ms};
 
-pub(super) async fn misuse(mut rig: Rig) {
-    let pads = rig.host::<Pad>(|it| it.outbox().message_attempts(1)).await;
+pub(super) async fn misuse(rig: Rig) {
+    let pads = rig.host::<Pad>(|it| it).await;
     for (order, reason) in [
         (Do::NotePicky("x".to_owned()), "sends to a pad whose key has 0 bytes"),
         (send(&"k".repeat(513), [Do::Read]), "whose key has 513 bytes"),
         (send("b", vec![Do::Read; 40_000]), "more into the outbox than `outbox_bytes_max`"),
         (note("x".repeat(256 << 10)), "emits an event of 262149 bytes"),
-        (Do::Mail(Mail::FailsUntil(0)), "the effect `mail`, which has no function"),
         (Do::SendToCounter, "sends to `counter`, which has no outbox in its store"),
     ] {
         has_text(&pads.call("a", order).await, reason);
     }
     has_notes(&pads, "a", "", 0).await;
     same!(rig.store.backlog(9).await, Ok(0), "a handler that fails sends nothing");
-    has_text(&Entities::<Counter>::builder().outbox().host(&rig.nodes[0]).await, "an outbox needs a store");
 
-    if rig.random.happens(0.5) {
-        let other = Simulated::default();
-        other.set_id(StoreId(7));
-        rig.host_on(0, rig.builder::<Counter>(0).store(other).outbox()).await;
-        sleep(ms(500)).await;
-        has_text(&pads.call("a", Do::SendToCounter).await, "give both kinds the same store");
-    } else {
-        rig.host_on(0, rig.builder::<Counter>(0).outbox()).await;
-        tell(&pads, "a", Do::AskCounter).await;
-        sleep(ms(2_000)).await;
-        rig.reports("is parked: the pad `a` does not read the reply of `counter`").await;
-    }
+    let other = Simulated::default();
+    other.set_id(StoreId(7));
+    rig.host_on(0, rig.hosting::<Counter>(0).store(other)).await;
+    sleep(ms(500)).await;
+    has_text(&pads.call("a", Do::SendToCounter).await, "give both kinds the same store");
 }
 
 pub(super) async fn parking(rig: Rig) {
     let is_mended = Arc::<AtomicBool>::default();
     // A member may only operate on itself.
-    rig.host_on(0, rig.builder::<Pad>(0).outbox().message_attempts(3).extension(is_mended.clone())).await;
+    rig.host_on(0, rig.hosting::<Pad>(0).set(|it| it.message_attempts(3)).extension(is_mended.clone())).await;
     let pads = rig.caller();
     let picky = |text: &str| Do::NotePicky(text.to_owned());
     tell(&pads, "a", send("k", [note("a1"), picky("a2"), note("a3")])).await;
@@ -91,7 +83,7 @@ pub(super) async fn parking(rig: Rig) {
 }
 
 pub(super) async fn neighbours(rig: Rig) {
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     for key in 0..20 {
         tell(&pads, "a", send(&format!("stuck {key}"), vec![Do::Sleep(ms(3_600_000)); 256])).await;
         tell(&pads, "a", send(&format!("slow {key}"), vec![Do::Sleep(ms(400)); 256])).await;
@@ -120,7 +112,7 @@ pub(super) async fn neighbours(rig: Rig) {
 
 /// Each call leads to two messages for its entity, which together take twice as long.
 pub(super) async fn hot_receiver(rig: Rig) {
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     let buy = async |_| {
         for _ in 0..12 {
             tell(&pads, "show", Do::Bounce(ms(2))).await;
@@ -136,7 +128,7 @@ pub(super) async fn fan_out(rig: Rig) {
     // The receivers have no host, so their messages stay to be counted.
     rig.store.open(Counter::KIND, 4).await.expect("it opens");
     rig.store.enable(Counter::KIND).await.expect("it opens");
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     tell(&pads, "author", Do::FanOut(0..10_000, 10_000)).await;
     same!(rig.store.backlog(u64::MAX).await, Ok(10_000), "one handler can send to many");
 
@@ -152,7 +144,7 @@ pub(super) async fn fan_out(rig: Rig) {
 }
 
 pub(super) async fn request_ids(rig: Rig) {
-    let pads = rig.host::<Pad>(|it| it.outbox().request_bytes_max(2_000)).await.with_timeout(ms(300));
+    let pads = rig.host::<Pad>(|it| it.request_bytes_max(2_000)).await.with_timeout(ms(300));
     let mut taken = 0;
     while taken < 99 && pads.call_once("k", &taken.to_string(), Do::Read).await.is_ok() {
         taken += 1;
@@ -176,7 +168,7 @@ pub(super) async fn request_ids(rig: Rig) {
 /// Its scenario sets the clock two days ahead after 20 s.
 pub(super) async fn expired_ids(mut rig: Rig) {
     rig.shards = 1;
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     // A commit deletes about 1,000 of them.
     for id in 0..50 {
         let id = id.to_string();
@@ -194,7 +186,7 @@ pub(super) async fn expired_ids(mut rig: Rig) {
 }
 
 pub(super) async fn known_ids(rig: Rig) {
-    let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(ms(100))).await;
+    let pads = rig.host::<Pad>(|it| it.idle_timeout(ms(100))).await;
     // An entity reads a few ids when it starts, and gives that up for many.
     for count in [12, 200] {
         let key = format!("with {count}");
@@ -219,7 +211,7 @@ pub(super) async fn known_ids(rig: Rig) {
 }
 
 pub(super) async fn backlog(rig: Rig) {
-    let pads = rig.host::<Pad>(|it| it.outbox().backlog_max(20)).await;
+    let pads = rig.host::<Pad>(|it| it.backlog_max(20)).await;
     tell(&pads, "a", send("relay", [Do::Sleep(ms(3_000)), send("end", [note("relayed")])])).await;
     let hasty = pads.with_timeout(ms(300));
     let mut taken = 0;

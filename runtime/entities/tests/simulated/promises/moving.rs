@@ -17,7 +17,7 @@ pub(super) async fn exports(mut rig: Rig) {
     let last = rig.nodes.len() - 1;
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
-    rig.host_on(last, with_mail(rig.builder(last), &attempts)).await;
+    rig.host_on(last, with_mail(rig.hosting::<Pad>(last), &attempts)).await;
 
     let cursor = pads.feed(Start::Now).await.expect("a feed").cursor();
     let first_reply = pads.call_once("once", "id", note("once")).await;
@@ -50,7 +50,11 @@ pub(super) async fn exports(mut rig: Rig) {
         import(&new, "pad", Some(shards), Cursor::new(&lines)).await.expect("it is imported");
     }
     let is_mended = Arc::new(AtomicBool::new(true));
-    rig.host_on(0, with_mail(rig.builder(0), &attempts).store(new).shards(shards).extension(is_mended)).await;
+    rig.host_on(
+        0,
+        with_mail(rig.hosting::<Pad>(0), &attempts).store(new).shards(shards).extension(is_mended),
+    )
+    .await;
 
     tell(&pads, "a", send("k", [note(3)])).await;
     has_notes(&pads, "k", "1,2,3", 2_500).await;

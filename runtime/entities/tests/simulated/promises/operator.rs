@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use regatta::always;
 use regatta::attach::{EntityAction, EntityView, OperateEntity};
 use regatta::server::Codec;
+use serde_json::json;
 use tokio::time::sleep;
 
 use crate::simulated::rig::purse::{Do, KIND, Purse};
@@ -14,7 +15,7 @@ use crate::simulated::rig::{Rig, inspect, ms};
 pub(super) async fn inspection(mut rig: Rig) {
     rig.has_store = rig.random.happens(0.6);
     let purses = rig.host::<Purse>(|it| it).await;
-    let mut purse: Purse = Purse::default();
+    let mut purse = Purse::default();
     let mut digest = None;
 
     for round in 0..6 {
@@ -32,7 +33,7 @@ pub(super) async fn inspection(mut rig: Rig) {
         let mut request = OperateEntity::default();
         request.kind = KIND.to_owned();
         request.key = "k".to_owned();
-        request.cbor = Codec::Cbor.encode(&"Add").expect("it has an encoding");
+        request.cbor = Codec::Cbor.encode(&json!({ "do": "Add" })).expect("it has an encoding");
         request.dry_run = rig.random.happens(0.3);
         request.set_action(rig.pick(&[EntityAction::Call, EntityAction::Stop, EntityAction::Delete]));
         let report = rig.ask(0, &request).await;
@@ -42,7 +43,8 @@ pub(super) async fn inspection(mut rig: Rig) {
             _ if request.dry_run => {}
             EntityAction::Call => {
                 purse.count += 1;
-                same!(Codec::Cbor.decode(&report.reply), Ok(purse.count), "an operator gets the reply");
+                let reply = json!({ "do": { "Ok": purse.count } });
+                same!(Codec::Cbor.decode(&report.reply), Ok(reply), "an operator gets the reply");
             }
             EntityAction::Stop if rig.has_store => {
                 same!(rig.show("k").await.process, None, "`stop` ends the process");

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use regatta::always;
+use regatta_entities::HostError;
 use regatta_entities::store::{Simulated, StoreId};
-use regatta_entities::{Entities, HostError};
 use tokio::time::{Instant, sleep};
 
+use crate::kind::Hosting;
 use crate::simulated::rig::purse::{Do, KIND, Purse};
 use crate::simulated::rig::{Rig, ms};
 
@@ -18,7 +19,7 @@ pub(super) async fn moves(mut rig: Rig) {
     for node in 0..rig.nodes.len() {
         let before = rig.owners();
         hosts.push(node);
-        rig.host_on(node, rig.builder::<Purse>(node)).await;
+        rig.host_on(node, rig.hosting::<Purse>(node)).await;
         tokio::join!(biased; add_slowly(&rig, hosts.len()), rig.spread(&hosts, ms(3_000)));
 
         sleep(ms(500)).await;
@@ -75,7 +76,7 @@ pub(super) async fn refusals(mut rig: Rig) {
     let stored = rig.shards;
     let given = rig.pick(&[stored + 1, 4_096]);
     let impossible = rig.pick(&[0, 4_097]);
-    rig.host_on(0, rig.builder::<Purse>(0)).await;
+    rig.host_on(0, rig.hosting::<Purse>(0)).await;
     rig.spread(&[0], ms(1_000)).await;
 
     for (node, shards, error) in [
@@ -83,14 +84,13 @@ pub(super) async fn refusals(mut rig: Rig) {
         (1, impossible, HostError::BadShards(impossible)),
         (1, given, HostError::OtherShards { kind: KIND, stored, given }),
     ] {
-        let result = rig.builder::<Purse>(node).shards(shards).host(&rig.nodes[node]).await;
+        let result = rig.hosting::<Purse>(node).shards(shards).host(&rig.nodes[node]).await;
         same!(result.err(), Some(error), "`host` refuses wrong settings");
     }
-    for builder in [
-        Entities::<Purse>::builder().in_memory().shards(stored),
-        rig.builder(1).store(Arc::<Simulated>::default()),
-    ] {
-        let result = builder.host(&rig.nodes[1]).await;
+    for hosting in
+        [Hosting::<Purse>::in_memory().shards(stored), rig.hosting(1).store(Arc::<Simulated>::default())]
+    {
+        let result = hosting.host(&rig.nodes[1]).await;
         let is_refused = matches!(&result, Err(HostError::Disagreement(text)) if text.contains("`n1` hosts"));
         always!(is_refused, "`host` refuses another store", "{result:?}");
     }

@@ -10,7 +10,7 @@ use regatta::always;
 use regatta_entities::store::{self, Commit, Epoch, SharedStore, Simulated, Sql, SqlStore, Store};
 use regatta_entities::transfer::{export, import};
 use regatta_entities::typed::Service;
-use regatta_entities::{Entities, HostError, Projection, QueryError, Start};
+use regatta_entities::{HostError, Projection, QueryError, Start};
 use tokio::time::{Instant, sleep};
 
 use crate::simulated::rig::jar::{
@@ -21,7 +21,7 @@ use crate::simulated::rig::purse::Purse;
 use crate::simulated::rig::{Rig, ms};
 
 async fn deploy(rig: &Rig, node: usize, build: Build) {
-    rig.host_on(node, build.set(rig.builder(node))).await;
+    rig.host_on(node, build.set(rig.hosting(node))).await;
 }
 
 async fn add_to(rig: &Rig, keys: std::ops::Range<u32>) {
@@ -53,28 +53,27 @@ async fn run(rig: &Rig, sql: &'static str) {
 
 /// The service was tried out on the new store before the import.
 pub(super) async fn after_import(rig: Rig) {
-    deploy(&rig, 2, Build::WithoutOutbox).await;
+    deploy(&rig, 2, Build::WithoutProjections).await;
     add_to(&rig, 0..10).await;
     rig.nodes[2].leave(ms(2_000)).await;
     let mut lines = Vec::new();
     export(&rig.store, "jar", &mut lines).await.expect("it is exported");
 
     let new = Arc::<Simulated>::default();
-    rig.host_on(1, Build::First.set(rig.builder(1).store(new.clone()))).await;
+    rig.host_on(1, Build::First.set(rig.hosting(1).store(new.clone()))).await;
     agree(&rig, Build::First, &new, 1_000).await;
     rig.nodes[1].leave(ms(2_000)).await;
     import(&new, "jar", None, Cursor::new(lines)).await.expect("it is imported");
 
-    rig.host_on(0, Build::First.set(rig.builder(0).store(new.clone()))).await;
+    rig.host_on(0, Build::First.set(rig.hosting(0).store(new.clone()))).await;
     let at_once = counts::<InSets<1>>(&rig.caller(), &SharedStore::new(new.clone())).await;
     same!(at_once.map(|counts| counts.len()), Ok(10), "a node hosts only when its tables are complete");
     agree(&rig, Build::First, &new, 3_000).await;
 }
 
 /// All nodes stop for each deploy, so no build sees another.
-pub(super) async fn after_rollback(mut rig: Rig) {
-    let older = rig.pick(&[Build::WithoutOutbox, Build::WithoutProjections]);
-    for (node, build) in [(2, Build::First), (1, older)] {
+pub(super) async fn after_rollback(rig: Rig) {
+    for (node, build) in [(2, Build::First), (1, Build::WithoutProjections)] {
         deploy(&rig, node, build).await;
         add_to(&rig, 0..10).await;
         sleep(ms(500)).await;
@@ -128,7 +127,7 @@ pub(super) async fn partial_restore(rig: Rig) {
 
 /// Hosts one shard on a node.
 async fn deploy_one(rig: &Rig, node: usize) {
-    rig.host_on(node, Build::First.set(rig.builder(node).shards(1))).await;
+    rig.host_on(node, Build::First.set(rig.hosting(node).shards(1))).await;
 }
 
 /// Whether the store accepts a commit to that shard.
@@ -175,12 +174,12 @@ pub(super) async fn unknown_owner(rig: Rig) {
 }
 
 pub(super) async fn many_shards(rig: Rig) {
-    let builder = |node| rig.builder::<Jar>(node).shards(64);
-    rig.host_on(2, Build::WithoutProjections.set(builder(2))).await;
+    let hosting = |node| rig.hosting::<Jar>(node).shards(64);
+    rig.host_on(2, Build::WithoutProjections.set(hosting(2))).await;
     add_to(&rig, 0..40).await;
     rig.nodes[2].leave(ms(2_000)).await;
 
-    rig.host_on(0, Build::First.set(builder(0))).await;
+    rig.host_on(0, Build::First.set(hosting(0))).await;
     let transactions = rig.faults.transactions.load(Relaxed);
     always!(transactions <= 10, "a step of a rebuild takes many shards", "{transactions} transactions");
 
@@ -192,8 +191,8 @@ pub(super) async fn many_shards(rig: Rig) {
 pub(super) async fn beside_an_older_build(rig: Rig) {
     let store = SharedStore::new(rig.store.clone());
     let tables = rig.caller::<Jar>().tables::<InSets<1>>(store);
-    rig.host_on(0, Build::First.set(rig.builder(0).shards(4))).await;
-    rig.host_on(2, Build::WithoutProjections.set(rig.builder(2).shards(4))).await;
+    rig.host_on(0, Build::First.set(rig.hosting(0).shards(4))).await;
+    rig.host_on(2, Build::WithoutProjections.set(rig.hosting(2).shards(4))).await;
     sleep(ms(3_000)).await;
     add_to(&rig, 0..20).await;
     sleep(ms(5_000)).await;
@@ -303,7 +302,7 @@ fn includes(later: &Counts, earlier: &Counts) -> bool {
 }
 
 pub(super) async fn unreadable_event(rig: Rig) {
-    let jars = rig.host(|it| Build::First.set(it)).await;
+    let jars = rig.host_with(|it| Build::First.set(it)).await;
     let stream = jars.feed(Start::Now).await.expect("a feed").into_stream();
     for order in [Order::Add, Order::Garble, Order::Add] {
         jars.call("k", order).await.expect("a reply");
@@ -324,7 +323,7 @@ pub(super) async fn unreadable_event(rig: Rig) {
 
 /// In the first build, one projection has the hook, and the other is rebuilt.
 pub(super) async fn removals(rig: Rig) {
-    let jars = rig.host(|it| Build::First.set(it)).await;
+    let jars = rig.host_with(|it| Build::First.set(it)).await;
     add_to(&rig, 0..10).await;
     sleep(ms(3_000)).await;
 
@@ -339,7 +338,7 @@ pub(super) async fn removals(rig: Rig) {
 }
 
 pub(super) async fn readers(rig: Rig) {
-    let jars = rig.host(|it| Build::First.set(it).overdue_after(ms(4_000))).await;
+    let jars = rig.host_with(|it| Build::First.set(it).set(|it| it.overdue_after(ms(4_000)))).await;
     let store = SharedStore::new(rig.store.clone());
     let tables = jars.with_timeout(ms(500)).tables::<InPlace<1>>(store.clone());
     for count in 1..5 {
@@ -391,17 +390,20 @@ impl Projection for Broken {
 }
 
 pub(super) async fn broken(rig: Rig) {
-    let builder = rig.builder::<Jar>(0).projection::<Broken>().start_timeout(ms(3_000));
+    let hosting = Build::WithoutProjections
+        .set(rig.hosting(0))
+        .projection::<Broken>()
+        .set(|it| it.start_timeout(ms(3_000)));
     let report = async {
         sleep(ms(1_000)).await;
         rig.reports("the projection `jar/broken` stands still").await;
     };
-    let (hosted, ()): (Result<Entities<Jar>, _>, _) = tokio::join!(builder.host(&rig.nodes[0]), report);
+    let (hosted, ()) = tokio::join!(hosting.host(&rig.nodes[0]), report);
     let is_named = matches!(&hosted, Err(HostError::Projection(text)) if text.contains("TABEL"));
     always!(is_named, "a node does not host with tables that cannot be built", "{hosted:?}");
 
     let shards = rig.shards;
-    let service = Service::new().entity::<Purse>().projection::<Broken>();
+    let service = Build::WithoutProjections.add_to(Service::new().entity::<Purse>()).projection::<Broken>();
     let service = service.settings(move |all| all.shards(shards).start_timeout(ms(3_000)));
     let hosted = service.host(&rig.nodes[0], rig.store.clone()).await;
     always!(matches!(hosted, Err(HostError::Projection(_))), "a service needs its tables", "{hosted:?}");

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use regatta::always;
+use regatta_entities::Start;
 use regatta_entities::store::{OutboxStore, Span, Store, Table};
-use regatta_entities::{Entity, Start};
+use regatta_entities::typed::Durable;
 use tokio::time::sleep;
 
 use crate::Counter;
 use crate::simulated::rig::mail::{Attempts, take_counts, with_mail, with_webhooks};
-use crate::simulated::rig::pad::{Do, HOUR, Mail, Pad, drain, events, has_notes, note, send, tell};
+use crate::simulated::rig::pad::{Do, HOUR, Mail, Pad, PlainPad, drain, events, has_notes, note, send, tell};
 use crate::simulated::rig::{Rig, ms};
 
 /// Well below the second after which a host polls its store.
@@ -28,7 +29,7 @@ fn ask(key: &str, order: Do) -> Do {
 pub(super) async fn retry(rig: Rig) {
     let is_mended = Arc::<AtomicBool>::default();
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_mail(it, &attempts).extension(is_mended.clone())).await;
+    let pads = rig.host_with::<Pad>(|it| with_mail(it, &attempts).extension(is_mended.clone())).await;
     tell(&pads, "cart", send("order", [picky("message")])).await;
     tell(&pads, "order", Do::Mail(Mail::Pauses(ms(9_000)))).await;
     tell(&pads, "order", send("stock", [picky("sent")])).await;
@@ -70,7 +71,7 @@ pub(super) async fn retry(rig: Rig) {
 
 pub(super) async fn cancel(rig: Rig) {
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_webhooks(it, &attempts).message_attempts(1)).await;
+    let pads = rig.host_with::<Pad>(|it| with_webhooks(it, &attempts).set(|it| it.message_attempts(1))).await;
 
     // Twelve of them run, and the others are queued or still in the store.
     tell(&pads, "order", Do::Webhooks(60, ms(5_000))).await;
@@ -108,12 +109,12 @@ pub(super) async fn cancel(rig: Rig) {
 pub(super) async fn pause(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
-    let builder = |node| with_mail(with_webhooks(rig.builder(node), &attempts), &attempts);
-    rig.host_on(0, builder(0)).await;
-    rig.host_on(2, builder(2)).await;
+    let hosting = |node| with_mail(with_webhooks(rig.hosting::<Pad>(node), &attempts), &attempts);
+    rig.host_on(0, hosting(0)).await;
+    rig.host_on(2, hosting(2)).await;
     rig.spread(&[0, 2], ms(3_000)).await;
 
-    rig.shows("entity pause pad fax", &["has no effect `fax`, only [webhook, mail]"]).await;
+    rig.shows("entity pause pad fax", &["has no effect `fax`, only [text, webhook, mail]"]).await;
     rig.shows("entity pause pad webhook", &["paused the effect"]).await;
     sleep(ms(1_010)).await;
     for key in 0..10 {
@@ -121,7 +122,7 @@ pub(super) async fn pause(rig: Rig) {
     }
 
     // The pause outlasts a deploy.
-    rig.host_on(1, builder(1)).await;
+    rig.host_on(1, hosting(1)).await;
     rig.nodes[2].leave(ms(2_000)).await;
     sleep(ms(3_000)).await;
     same!(attempts.lock().len(), 0, "no attempt of a paused effect begins");
@@ -142,7 +143,7 @@ pub(super) async fn pause(rig: Rig) {
 
 pub(super) async fn commands(rig: Rig) {
     let is_mended = Arc::<AtomicBool>::default();
-    let pads = rig.host::<Pad>(|it| with_mail(it, &Attempts::default()).extension(is_mended.clone())).await;
+    let pads = rig.host_with::<Pad>(|it| it.extension(is_mended.clone())).await;
     tell(&pads, "\"500\"\n", Do::Mail(Mail::FailsUntil(9))).await;
     tell(&pads, "ann's", Do::Later(Box::new(picky("timer")))).await;
     sleep(ms(2_000)).await;
@@ -159,7 +160,7 @@ pub(super) async fn commands(rig: Rig) {
 }
 
 pub(super) async fn overdue(rig: Rig) {
-    let pads = rig.host::<Pad>(|it| with_webhooks(it, &Attempts::default()).overdue_after(ms(10_000))).await;
+    let pads = rig.host::<Pad>(|it| it.overdue_after(ms(10_000))).await;
     tell(&pads, "a", send("slow", vec![Do::Sleep(ms(100)); 200])).await;
     tell(&pads, "hook", Do::Webhooks(1, ms(20_000))).await;
     sleep(ms(9_500)).await;
@@ -178,29 +179,33 @@ pub(super) async fn overdue(rig: Rig) {
     same!(rig.outbox_gauge("oldest_message_seconds").await, 0, "the age of the oldest work is a metric");
 }
 
-/// A deploy renames an effect and a kind, and the next one switches the outbox off.
+/// A deploy renames the effects and a kind. It is rolled back, and then repeated.
 pub(super) async fn orphans(rig: Rig) {
     rig.store.open(Counter::KIND, 4).await.expect("it opens");
     rig.store.enable(Counter::KIND).await.expect("it opens");
     let pads = rig.caller::<Pad>();
-    let attempts = Attempts::default();
-    rig.host_on(2, with_webhooks(with_mail(rig.builder(2), &attempts), &attempts)).await;
+    rig.host_on(3, rig.hosting::<Pad>(3)).await;
     for order in [Do::Mail(Mail::Pauses(ms(9_000))), Do::Webhooks(2, HOUR), Do::AskCounter, Do::SendToCounter]
     {
         tell(&pads, "order", order).await;
     }
-    rig.nodes[2].leave(ms(1_000)).await;
+    rig.nodes[3].leave(ms(1_000)).await;
 
-    rig.host_on(1, rig.builder::<Pad>(1).outbox()).await;
+    rig.host_on(2, rig.hosting::<PlainPad>(2)).await;
     sleep(ms(15_200)).await;
     rig.reports("`entity cancel pad --effect webhook`").await;
     rig.reports("messages or effects of `counter` wait, and no node hosts that kind").await;
-    has_notes(&pads, "order", "its deadline has passed while no host had a function for it", 0).await;
+    rig.reports("it has no handler for this answer of `mail`").await;
+    rig.nodes[2].leave(ms(1_000)).await;
+
+    // The result of the mail has waited for a build that takes it.
+    rig.host_on(1, rig.hosting::<Pad>(1)).await;
+    has_notes(&pads, "order", "its deadline has passed while no host had a function for it", 5_000).await;
     rig.nodes[1].leave(ms(1_000)).await;
 
-    rig.host_on(0, rig.builder::<Pad>(0)).await;
+    rig.host_on(0, rig.hosting::<PlainPad>(0)).await;
     sleep(ms(10_200)).await;
-    rig.reports("messages or effects of `pad` wait, and this host has no outbox").await;
+    rig.reports("`entity cancel pad --effect webhook`").await;
     rig.shows(
         "entity waiting counter",
         &["counter/k message pad/order", "parked", "no node hosts `counter`"],
@@ -208,8 +213,8 @@ pub(super) async fn orphans(rig: Rig) {
     .await;
     rig.shows("entity waiting basket", &["no store"]).await;
     rig.shows("entity drop counter/k --from pad/order", &["drop counter/k"]).await;
-    // The other message, and the word of the dropped one to its sender, which nothing would handle.
-    rig.shows("entity cancel counter --all", &["cancel counter/k 2"]).await;
+    // Only the other message is left: the sender of the dropped one has been told.
+    rig.shows("entity cancel counter --all", &["cancel counter/k 1"]).await;
     rig.shows("entity cancel pad --all", &["cancel pad/order"]).await;
 
     sleep(ms(5_100)).await;
@@ -220,7 +225,7 @@ pub(super) async fn orphans(rig: Rig) {
 pub(super) async fn erase(rig: Rig) {
     const NAME: &str = "Wilhelmine";
     let attempts = Attempts::default();
-    let pads = rig.host::<Pad>(|it| with_webhooks(it, &attempts).message_attempts(1)).await;
+    let pads = rig.host_with::<Pad>(|it| with_webhooks(it, &attempts).set(|it| it.message_attempts(1))).await;
     let mut reader = pads.feed(Start::Now).await.expect("a feed");
     tell(&pads, "before", note("stays")).await;
     pads.call_once(NAME, "id", note(NAME)).await.expect("a reply");

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use regatta::always;
-use regatta_entities::{Entities, EntitiesBuilder, QueryError, WaitError};
+use regatta_entities::{QueryError, WaitError};
 use tokio::time::{Instant, sleep};
 
+use crate::kind::Kind;
 use crate::simulated::rig::pad::{Do, Pad, note, tell};
 use crate::simulated::rig::{Rig, ms};
 
 /// Waits until the pad `k` has so many notes. Returns the error, if any, and the time that it took.
-async fn wait(pads: &Entities<Pad>, notes: usize) -> (Option<WaitError>, Duration) {
+async fn wait(pads: &Kind<Pad>, notes: usize) -> (Option<WaitError>, Duration) {
     let begun = Instant::now();
     let waited = pads.wait_until("k", |pad| pad.notes.len() == notes).await;
     (waited.err(), begun.elapsed())
@@ -26,7 +27,7 @@ fn ends(waited: (Option<WaitError>, Duration), error: Option<WaitError>, from_ms
 }
 
 pub(super) async fn conditions(rig: Rig) {
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let pads = rig.host::<Pad>(|it| it).await;
     ends(wait(&pads, 0).await, None, 0, 30);
     ends(wait(&pads.with_timeout(ms(2_000)), 1).await, Some(WaitError::TimedOut), 2_000, 2_030);
     let bad_key = pads.wait_until("", |_| true).await.err();
@@ -51,7 +52,7 @@ pub(super) async fn conditions(rig: Rig) {
 
 /// Seven nodes, so that a majority stays.
 pub(super) async fn departures(rig: Rig) {
-    let host_on = async |node| rig.host_on(node, rig.builder::<Pad>(node).outbox()).await;
+    let host_on = async |node| rig.host_on(node, rig.hosting::<Pad>(node)).await;
     let pads = rig.caller::<Pad>().with_timeout(ms(30_000));
     host_on(1).await;
     tell(&pads, "k", Do::Read).await;
@@ -70,7 +71,7 @@ pub(super) async fn departures(rig: Rig) {
 
     // The node that waits leaves. One wait has its result two seconds later, and the other never.
     host_on(4).await;
-    let leaving = Entities::<Pad>::new(rig.nodes[3].runtime()).with_timeout(ms(60_000));
+    let leaving = Kind::<Pad>::new(rig.nodes[3].runtime()).with_timeout(ms(60_000));
     let leave = async {
         sleep(ms(1_000)).await;
         let left = rig.nodes[3].leave(ms(25_000));

@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use regatta::Runtime;
 use regatta_entities::store::{SharedStore, Sql};
-use regatta_entities::{
-    Effect, Emits, Entities, EntitiesBuilder, Entity, EntityContext, Projection, QueryError, StoredReply,
+use regatta_entities::typed::{
+    Answer, Context, Durable, Failure, Handle, Never, OnEffect, OnReply, Service, Stop, handlers,
 };
+use regatta_entities::{Effect, EffectError, Projection, QueryError};
 use serde::{Deserialize, Serialize};
+
+use crate::kind::{Hosting, Kind};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Build {
-    WithoutOutbox,
-    /// It has an outbox, and neither effects nor events.
+    /// Its entity is a `PlainJar`.
+    WithoutEffects,
+    /// It requests no effects, and emits no events.
     WithoutProjections,
     #[default]
     First,
@@ -23,18 +27,23 @@ pub(crate) enum Build {
 }
 
 impl Build {
-    pub(crate) fn set(self, builder: EntitiesBuilder<Jar>) -> EntitiesBuilder<Jar> {
+    pub(crate) fn add_to(self, service: Service) -> Service {
         let ring = |Ring(time), _| async move {
             tokio::time::sleep(time).await;
             Ok::<_, Infallible>(())
         };
-        let builder = builder.extension(self);
+        let service = service.effect(ring).settings(move |all| all.extension(self));
         match self {
-            Self::WithoutOutbox => builder,
-            Self::WithoutProjections => builder.outbox(),
-            Self::First => builder.effect(ring).projection::<InPlace<1>>().projection::<InSets<1>>(),
-            Self::Second => builder.effect(ring).projection::<InPlace<2>>().projection::<InSets<2>>(),
+            Self::WithoutEffects => service.entity::<PlainJar>(),
+            Self::WithoutProjections => service.entity::<Jar>(),
+            Self::First => service.projection::<InPlace<1>>().projection::<InSets<1>>(),
+            Self::Second => service.projection::<InPlace<2>>().projection::<InSets<2>>(),
         }
+    }
+
+    /// For the builds whose entity is a `Jar`.
+    pub(crate) fn set(self, hosting: Hosting<Jar>) -> Hosting<Jar> {
+        hosting.with(|service| self.add_to(service))
     }
 
     /// The counts in each projection that this build has.
@@ -43,9 +52,9 @@ impl Build {
         runtime: &Runtime,
         store: &SharedStore,
     ) -> Result<Vec<Counts>, QueryError> {
-        let jars = Entities::new(runtime).with_timeout(Duration::ZERO);
+        let jars = Kind::new(runtime).with_timeout(Duration::ZERO);
         Ok(match self {
-            Self::WithoutOutbox | Self::WithoutProjections => Vec::new(),
+            Self::WithoutEffects | Self::WithoutProjections => Vec::new(),
             Self::First => {
                 vec![counts::<InPlace<1>>(&jars, store).await?, counts::<InSets<1>>(&jars, store).await?]
             }
@@ -84,34 +93,86 @@ impl Effect for Ring {
     type Output = ();
 }
 
-impl Entity for Jar {
-    const KIND: &'static str = "jar";
-    type Call = Order;
-    type Reply = i64;
+impl Durable for Jar {
+    const KIND: &str = "jar";
+    type Event = Change;
+}
 
-    async fn call(&mut self, order: Order, ctx: &mut EntityContext<'_>) -> i64 {
-        let build = *ctx.extension::<Build>().expect("there is one");
-        self.0 += 1;
-        if build >= Build::First {
-            ctx.emit::<Self>(Change::Added);
-        }
-        match order {
-            Order::PassOn(key) if build > Build::WithoutOutbox => ctx.ask::<Self>(&key, Order::Add),
-            Order::Ring(time) if build >= Build::First => ctx.effect(Ring(time)),
-            Order::Garble => ctx.emit::<Self>(Change::Garbled),
-            _ => {}
-        }
-        self.0
-    }
-
-    async fn reply(&mut self, reply: &StoredReply, _: &mut EntityContext<'_>) {
-        reply.of::<Self>();
-        reply.of_effect::<Ring>();
+handlers! {
+    Jar {
+        calls { Order = "order" }
+        replies { Jar: Order }
+        effects { Ring }
     }
 }
 
-impl Emits for Jar {
-    type Event = Change;
+impl Handle<Order> for Jar {
+    type Reply = i64;
+    type Error = Never;
+
+    async fn handle(&mut self, order: Order, ctx: &mut Context<'_, Self>) -> Result<i64, Stop<Never>> {
+        let build = *ctx.extension::<Build>().expect("there is one");
+        self.0 += 1;
+        if build >= Build::First {
+            ctx.emit(Change::Added);
+        }
+        match order {
+            Order::PassOn(key) => ctx.ask(Self::at(&key), Order::Add),
+            Order::Ring(time) if build >= Build::First => ctx.effect(Ring(time)),
+            Order::Garble => ctx.emit(Change::Garbled),
+            _ => {}
+        }
+        Ok(self.0)
+    }
+}
+
+impl OnReply<Self, Order> for Jar {
+    async fn on_reply(&mut self, _: Answer<Self, Order>, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+impl OnEffect<Ring> for Jar {
+    async fn on_effect(
+        &mut self,
+        _: Ring,
+        _: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// The jar of a build that knows no effect, and only counts.
+#[derive(Default, Serialize, Deserialize)]
+struct PlainJar(i64);
+
+impl Durable for PlainJar {
+    const KIND: &str = Jar::KIND;
+    type Event = Never;
+}
+
+handlers! {
+    PlainJar {
+        calls { Order = "order" }
+        replies { Jar: Order }
+    }
+}
+
+impl Handle<Order> for PlainJar {
+    type Reply = i64;
+    type Error = Never;
+
+    async fn handle(&mut self, _: Order, _: &mut Context<'_, Self>) -> Result<i64, Stop<Never>> {
+        self.0 += 1;
+        Ok(self.0)
+    }
+}
+
+impl OnReply<Jar, Order> for PlainJar {
+    async fn on_reply(&mut self, _: Answer<Jar, Order>, _: &mut Context<'_, Self>) -> Result<(), Failure> {
+        Ok(())
+    }
 }
 
 /// In the released form, and with a hook for erasures in its first version.
@@ -162,10 +223,7 @@ impl<const HAS_SETS: bool, const VERSION: u32> Projection for Counted<HAS_SETS, 
 
 pub(crate) type Counts = BTreeMap<String, i64>;
 
-pub(crate) async fn counts<P: HasTable>(
-    jars: &Entities<Jar>,
-    store: &SharedStore,
-) -> Result<Counts, QueryError> {
+pub(crate) async fn counts<P: HasTable>(jars: &Kind<Jar>, store: &SharedStore) -> Result<Counts, QueryError> {
     #[derive(Deserialize)]
     struct Row {
         key: String,
@@ -178,6 +236,6 @@ pub(crate) async fn counts<P: HasTable>(
 
 /// The counts of the entities themselves.
 pub(crate) async fn stored_counts(runtime: &Runtime) -> Result<Counts, QueryError> {
-    let page = Entities::<Jar>::new(runtime).scan("", 1_000).await?;
+    let page = Kind::<Jar>::new(runtime).scan("", 1_000).await?;
     page.entities.into_iter().map(|(key, jar)| Ok((key, jar?.0))).collect()
 }

@@ -5,17 +5,25 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use regatta_entities::{EffectAttempt, EntitiesBuilder};
+use regatta_entities::EffectAttempt;
+use regatta_entities::typed::Durable;
 use tokio::time::{Instant, sleep};
 
-use super::pad::{Mail, Pad, Text, Webhook};
+use super::pad::{Mail, Text, Webhook};
+use crate::kind::Hosting;
 
 /// The idempotency key of each attempt, and when it began.
 pub(crate) type Attempts = Arc<Mutex<Vec<(String, Instant)>>>;
 
-pub(crate) fn with_mail(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
+/// A host needs a function for each effect that its entity lists. A test that looks at the attempts replaces the function.
+pub(crate) fn with_effects<E: Durable>(hosting: Hosting<E>) -> Hosting<E> {
+    let unseen = &Attempts::default();
+    with_mail(with_webhooks(with_texts(hosting, unseen), unseen), unseen)
+}
+
+pub(crate) fn with_mail<E: Durable>(hosting: Hosting<E>, attempts: &Attempts) -> Hosting<E> {
     let attempts = attempts.clone();
-    builder.effect(move |mail: Mail, attempt: EffectAttempt| {
+    hosting.effect(move |mail: Mail, attempt: EffectAttempt| {
         attempts.lock().push((attempt.idempotency_key().to_owned(), Instant::now()));
         async move {
             match mail {
@@ -39,9 +47,9 @@ pub(crate) fn with_mail(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> E
 }
 
 /// The attempts of these have the key of their entity in the place of their own.
-pub(crate) fn with_webhooks(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
+pub(crate) fn with_webhooks<E: Durable>(hosting: Hosting<E>, attempts: &Attempts) -> Hosting<E> {
     let attempts = attempts.clone();
-    builder.effect(move |Webhook(time), attempt: EffectAttempt| {
+    hosting.effect(move |Webhook(time), attempt: EffectAttempt| {
         attempts.lock().push((attempt.key().to_owned(), Instant::now()));
         async move {
             sleep(time).await;
@@ -50,9 +58,9 @@ pub(crate) fn with_webhooks(builder: EntitiesBuilder<Pad>, attempts: &Attempts) 
     })
 }
 
-pub(crate) fn with_texts(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
+pub(crate) fn with_texts<E: Durable>(hosting: Hosting<E>, attempts: &Attempts) -> Hosting<E> {
     let attempts = attempts.clone();
-    builder.effect(move |Text, attempt: EffectAttempt| {
+    hosting.effect(move |Text, attempt: EffectAttempt| {
         attempts.lock().push((attempt.idempotency_key().to_owned(), Instant::now()));
         async { Ok::<_, Infallible>(()) }
     })

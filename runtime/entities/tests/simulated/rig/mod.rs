@@ -14,7 +14,10 @@ pub(crate) mod mail;
 pub(crate) mod pad;
 pub(crate) mod purse;
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -23,12 +26,15 @@ use regatta::attach::{EntityReport, EntityView, GetHealth, Health, InspectEntiti
 use regatta::{ClusterNode, always};
 use regatta_console::{Command, Console};
 use regatta_entities::store::Simulated;
-use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity, EntityError};
+use regatta_entities::typed::Durable;
+use regatta_entities::{Cause, EntitiesBuilder, EntityError};
 use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
 use tokio::time::{Instant, sleep};
 
 use super::way::{Faults, Way};
 use super::{drills, promises};
+use crate::kind::{Hosting, Kind};
+use mail::with_effects;
 use purse::KIND;
 
 /// A drill or a test.
@@ -101,28 +107,41 @@ impl Rig {
         &self.setups[0]
     }
 
-    pub(crate) fn builder<E: Entity>(&self, node: usize) -> EntitiesBuilder<E> {
-        let setup = &self.setups[node];
-        let builder = Entities::builder().shards(self.shards).extension(setup.clone()).direct_messages(true);
-        if self.has_store { builder.store(Arc::new(Way::of(setup))) } else { builder.in_memory() }
+    pub(crate) fn hosting<E: Durable>(&self, node: usize) -> Hosting<E> {
+        let setup = self.setups[node].clone();
+        let hosting = if self.has_store { Hosting::on(Way::of(&setup)) } else { Hosting::in_memory() };
+        with_effects(hosting).shards(self.shards).set(|it| it.extension(setup).direct_messages(true))
     }
 
-    pub(crate) fn caller<E: Entity>(&self) -> Entities<E> {
-        Entities::new(self.nodes[0].runtime())
+    pub(crate) fn caller<E: Durable>(&self) -> Kind<E> {
+        Kind::new(self.nodes[0].runtime())
     }
 
-    pub(crate) async fn host_on<E: Entity>(&self, node: usize, builder: EntitiesBuilder<E>) {
-        same!(builder.host(&self.nodes[node]).await.err(), None, "a node that agrees with the others hosts");
+    /// Returns when the node begins to take shards. `host` also waits for their owners, so a test would miss the moves.
+    pub(crate) async fn host_on<E: Durable>(&self, node: usize, hosting: Hosting<E>) {
+        let node = &self.nodes[node];
+        let keeper = format!("entities/{}", E::KIND);
+        let mut hosted = pin!(hosting.host(node));
+        let error = poll_fn(|context| match hosted.as_mut().poll(context) {
+            Poll::Pending if node.runtime().whereis(&keeper).is_some() => Poll::Ready(None),
+            poll => poll.map(Result::err),
+        });
+        same!(error.await, None, "a node that agrees with the others hosts");
     }
 
-    /// Hosts on all nodes, and waits until the shards are spread.
-    pub(crate) async fn host<E: Entity>(
+    /// Hosts on all nodes with these settings, and waits until the shards are spread.
+    pub(crate) async fn host<E: Durable>(
         &self,
-        set: impl Fn(EntitiesBuilder<E>) -> EntitiesBuilder<E>,
-    ) -> Entities<E> {
+        set: impl FnOnce(EntitiesBuilder<E>) -> EntitiesBuilder<E> + Clone + Send + 'static,
+    ) -> Kind<E> {
+        self.host_with(|it| it.set(set.clone())).await
+    }
+
+    /// The same, for effects and projections.
+    pub(crate) async fn host_with<E: Durable>(&self, change: impl Fn(Hosting<E>) -> Hosting<E>) -> Kind<E> {
         let all = Vec::from_iter(0..self.nodes.len());
         for node in &all {
-            self.host_on(*node, set(self.builder(*node))).await;
+            self.host_on(*node, change(self.hosting(*node))).await;
         }
         self.spread(&all, ms(3_000)).await;
         self.caller()

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use regatta::always;
-use regatta_entities::{
-    Effect, Emits, Entities, Entity, EntityContext, Feed, QueryError, Rate, Start, StoredReply,
+use regatta_entities::typed::{
+    Answer, AskError, Context, Durable, Failure, Handle, Never, OnEffect, OnReply, OnTimer, Stop, handlers,
 };
+use regatta_entities::{Effect, EffectError, Feed, QueryError, Rate, Start};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ms;
-use crate::Counter;
+use crate::kind::Kind;
+use crate::{Counter, Operation};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Pad<const VERSION: u32 = 1> {
+pub(crate) struct Pad {
     pub(crate) notes: Vec<String>,
 }
 
@@ -90,27 +92,45 @@ impl Effect for Mail {
     type Output = u32;
 }
 
-impl<const VERSION: u32> Entity for Pad<VERSION> {
-    const KIND: &'static str = "pad";
-    const VERSION: u32 = VERSION;
-    type Call = Do;
-    type Reply = String;
+#[derive(Serialize, Deserialize)]
+struct Later(Do);
 
-    async fn call(&mut self, order: Do, ctx: &mut EntityContext<'_>) -> String {
+#[derive(Serialize, Deserialize)]
+struct Remind(Option<String>);
+
+impl Durable for Pad {
+    const KIND: &str = "pad";
+    type Event = String;
+}
+
+handlers! {
+    Pad {
+        calls { Do = "do" }
+        replies { Pad: Do, Counter: Operation }
+        effects { Mail, Webhook, Text }
+        timers { Later = "later", Remind = "remind" }
+    }
+}
+
+impl Handle<Do> for Pad {
+    type Reply = String;
+    type Error = Never;
+
+    async fn handle(&mut self, order: Do, ctx: &mut Context<'_, Self>) -> Result<String, Stop<Never>> {
         match order {
             Do::Read => {}
             Do::Note(text) => self.note(text, ctx),
             Do::NotePicky(text) => {
                 self.note(text, ctx);
                 if !ctx.extension::<Arc<AtomicBool>>().is_some_and(|is_mended| is_mended.load(Relaxed)) {
-                    ctx.send::<Self>("", Do::Read);
+                    ctx.send(Self::at(""), Do::Read);
                 }
             }
-            Do::Emit(text) => ctx.emit::<Self>(text),
-            Do::Send(key, orders) => orders.into_iter().for_each(|order| ctx.send::<Self>(&key, order)),
-            Do::Ask(key, order) => ctx.ask::<Self>(&key, *order),
-            Do::SendToCounter => ctx.send::<Counter>("k", crate::Operation::Read),
-            Do::AskCounter => ctx.ask::<Counter>("k", crate::Operation::Read),
+            Do::Emit(text) => ctx.emit(text),
+            Do::Send(key, orders) => orders.into_iter().for_each(|order| ctx.send(Self::at(&key), order)),
+            Do::Ask(key, order) => ctx.ask(Self::at(&key), *order),
+            Do::SendToCounter => ctx.send(Counter::at("k"), Operation::Read),
+            Do::AskCounter => ctx.ask(Counter::at("k"), Operation::Read),
             Do::Mail(mail) => ctx.effect(mail),
             Do::MailWithKey(key) => ctx.effect_with_key(Mail::FailsUntil(2), key),
             Do::Webhooks(count, time) => (0..count).for_each(|_| ctx.effect(Webhook(time))),
@@ -118,72 +138,129 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
             Do::FanOut(keys, page) => {
                 let rest = keys.end.min(keys.start + page)..keys.end;
                 (keys.start..rest.start)
-                    .for_each(|key| ctx.send::<Counter>(&key.to_string(), crate::Operation::Read));
+                    .for_each(|key| ctx.send(Counter::at(&key.to_string()), Operation::Read));
                 if !rest.is_empty() {
-                    ctx.send::<Self>(ctx.key(), Do::FanOut(rest, page));
+                    ctx.send(Self::at(ctx.key()), Do::FanOut(rest, page));
                 }
             }
-            Do::Later(order) => ctx.set_timer_with(LATER, ms(1_000), order),
+            Do::Later(order) => ctx.set_timer(ms(1_000), Later(*order)),
             Do::Bounce(time) => {
                 sleep(time).await;
-                ctx.send::<Self>("wall", send(ctx.key(), [Do::Sleep(time), Do::Sleep(time)]));
+                ctx.send(Self::at("wall"), send(ctx.key(), [Do::Sleep(time), Do::Sleep(time)]));
             }
-            Do::Remind(Some(text)) => ctx.set_timer_with("remind", ms(1_000), text),
-            Do::Remind(None) => ctx.set_timer("remind", ms(1_000)),
+            Do::Remind(text) => ctx.set_timer(ms(1_000), Remind(text)),
             Do::Sleep(time) => sleep(time).await,
             Do::Delete => drop(ctx.delete(self)),
-            Do::Call(key, order) => drop(Entities::<Self>::new(ctx.runtime()).call(&key, *order).await),
+            Do::Call(key, order) => drop(Kind::<Self>::new(ctx.runtime()).call(&key, *order).await),
             Do::All(orders) => {
                 for order in orders {
-                    self.call_boxed(order, ctx).await;
+                    self.obey(order, ctx).await;
                 }
             }
         }
-        self.notes.join(",")
+        Ok(self.notes.join(","))
     }
+}
 
-    async fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) {
-        if let Some((order, notes)) = reply.of::<Self>() {
-            self.note(format!("{:?} says {notes} to {order:?}", ctx.sender()), ctx);
-        }
-        if let Some(order) = reply.of_cancelled::<Self>() {
-            self.note(format!("cancelled {order:?}"), ctx);
-        }
-        if let Some((Webhook(_), Err(error))) = reply.of_effect() {
+impl OnReply<Self, Do> for Pad {
+    async fn on_reply(
+        &mut self,
+        answer: Answer<Self, Do>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        let order = answer.request;
+        let text = match answer.result {
+            Ok(notes) => format!("{:?} says {notes} to {order:?}", ctx.sender::<Self>()),
+            Err(AskError::Cancelled) => format!("cancelled {order:?}"),
+        };
+        self.note(text, ctx);
+        Ok(())
+    }
+}
+
+impl OnReply<Counter, Operation> for Pad {
+    async fn on_reply(
+        &mut self,
+        _: Answer<Counter, Operation>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+impl OnEffect<Mail> for Pad {
+    async fn on_effect(
+        &mut self,
+        _: Mail,
+        result: Result<u32, EffectError>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        self.note(result.map_or_else(|error| error.reason().to_owned(), |attempt| attempt.to_string()), ctx);
+        Ok(())
+    }
+}
+
+impl OnEffect<Webhook> for Pad {
+    async fn on_effect(
+        &mut self,
+        _: Webhook,
+        result: Result<(), EffectError>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        if let Err(error) = result {
             self.note(format!("webhook cancelled: {}", error.is_cancelled()), ctx);
         }
-        if let Some((_, result)) = reply.of_effect::<Mail>() {
-            self.note(
-                result.map_or_else(|error| error.reason().to_owned(), |attempt| attempt.to_string()),
-                ctx,
-            );
-        }
-    }
-
-    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
-        if name == LATER {
-            self.call(ctx.timer_data().expect("it has an order"), ctx).await;
-            return;
-        }
-        self.note(ctx.timer_data().unwrap_or_else(|| "no data".to_owned()), ctx);
+        Ok(())
     }
 }
 
-impl<const VERSION: u32> Emits for Pad<VERSION> {
-    type Event = String;
+impl OnEffect<Text> for Pad {
+    async fn on_effect(
+        &mut self,
+        _: Text,
+        result: Result<(), EffectError>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        result.map_err(|error| Failure::new(error.reason()))
+    }
 }
 
-impl<const VERSION: u32> Pad<VERSION> {
+impl OnTimer<Later> for Pad {
+    async fn on_timer(&mut self, Later(order): Later, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
+        self.obey(order, ctx).await;
+        Ok(())
+    }
+}
+
+impl OnTimer<Remind> for Pad {
+    async fn on_timer(&mut self, Remind(text): Remind, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
+        self.note(text.unwrap_or_else(|| "no data".to_owned()), ctx);
+        Ok(())
+    }
+}
+
+impl Pad {
     /// The type of a future that contains itself must be named.
-    fn call_boxed<'a>(&'a mut self, order: Do, ctx: &'a mut EntityContext<'_>) -> BoxFuture<'a, String> {
-        Box::pin(self.call(order, ctx))
+    fn obey<'a>(&'a mut self, order: Do, ctx: &'a mut Context<'_, Self>) -> BoxFuture<'a, ()> {
+        Box::pin(async { drop(self.handle(order, ctx).await.expect("only the host fails an order")) })
     }
 
-    fn note(&mut self, text: String, ctx: &mut EntityContext<'_>) {
+    fn note(&mut self, text: String, ctx: &mut Context<'_, Self>) {
         self.notes.push(text.clone());
-        ctx.emit::<Self>(text);
+        ctx.emit(text);
     }
 }
+
+/// The pad of a build that knows none of its effects.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct PlainPad(Pad);
+
+impl Durable for PlainPad {
+    const KIND: &str = Pad::KIND;
+    type Event = Never;
+}
+
+handlers! { PlainPad {} }
 
 pub(crate) fn note(text: impl ToString) -> Do {
     Do::Note(text.to_string())
@@ -193,12 +270,12 @@ pub(crate) fn send(key: &str, orders: impl IntoIterator<Item = Do>) -> Do {
     Do::Send(key.to_owned(), orders.into_iter().collect())
 }
 
-pub(crate) async fn tell(pads: &Entities<Pad>, key: &str, order: Do) {
+pub(crate) async fn tell(pads: &Kind<Pad>, key: &str, order: Do) {
     same!(pads.call(key, order).await.err(), None, "a call succeeds");
 }
 
 /// Demands that a read which begins within this time finds these notes.
-pub(crate) async fn has_notes(pads: &Entities<Pad>, key: &str, expected: &str, within_ms: u64) {
+pub(crate) async fn has_notes(pads: &Kind<Pad>, key: &str, expected: &str, within_ms: u64) {
     let deadline = Instant::now() + ms(within_ms);
     loop {
         let is_last = Instant::now() >= deadline;
@@ -232,9 +309,8 @@ pub(crate) async fn drain(feed: &mut Feed<Pad>) -> Result<String, QueryError> {
     Ok(events.join(","))
 }
 
-pub(crate) async fn events(pads: &Entities<Pad>, start: Start) -> Result<String, QueryError> {
+pub(crate) async fn events(pads: &Kind<Pad>, start: Start) -> Result<String, QueryError> {
     drain(&mut pads.feed(start).await?).await
 }
 
-pub(crate) const LATER: &str = "later";
 pub(crate) const HOUR: Duration = Duration::from_secs(3_600);

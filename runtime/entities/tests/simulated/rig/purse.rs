@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use regatta::server::CodecError;
 use regatta::topic::Topic;
-use regatta_entities::{Entity, EntityContext, StoredState};
+use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnTimer, Stop, handlers};
 use regatta_harness::behaviour::Setup;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Purse<const VERSION: u32 = 2> {
+pub(crate) struct Purse {
     pub(crate) count: u64,
     pub(crate) ballast: String,
 }
@@ -31,35 +30,62 @@ pub(crate) enum Do {
     /// Only publishes.
     Tell,
     Clear,
-    /// Sets a timer, which adds. The one called `hang` never ends.
-    Set(String, Duration),
+    /// Sets a timer, which adds. That of the key `hang` never ends.
+    Set(Timer, Duration),
     /// Replies 1 if the timer was set.
-    Cancel(String),
+    Cancel(Timer),
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Timer {
+    /// Its name is as short as a name can be.
+    Short,
+    /// Its name is as long as a name can be, and begins with that of `Short`.
+    Long,
+    Plain,
+}
+
+/// Each timer needs a type of its own.
+#[derive(Serialize, Deserialize)]
+struct Alarm<const NUMBER: u8>(Timer);
 
 /// Published with each addition.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) key: String,
     pub(crate) count: u64,
-    pub(crate) timer: Option<String>,
+    pub(crate) timer: Option<Timer>,
 }
 
-impl<const VERSION: u32> Purse<VERSION> {
-    fn add(&mut self, more: u64, timer: Option<&str>, ctx: &mut EntityContext<'_>) {
+impl Purse {
+    fn add(&mut self, more: u64, timer: Option<Timer>, ctx: &mut Context<'_, Self>) {
         self.count += more;
-        let event = Event { key: ctx.key().to_owned(), count: self.count, timer: timer.map(str::to_owned) };
-        ctx.publish(&events(), &event);
+        ctx.publish(&events(), &Event { key: ctx.key().to_owned(), count: self.count, timer });
     }
 }
 
-impl<const VERSION: u32> Entity for Purse<VERSION> {
-    const KIND: &'static str = KIND;
-    const VERSION: u32 = VERSION;
-    type Call = Do;
-    type Reply = u64;
+impl Durable for Purse {
+    const KIND: &str = KIND;
+    const VERSION: u32 = 2;
+    type Event = Never;
+}
 
-    async fn call(&mut self, request: Do, ctx: &mut EntityContext<'_>) -> u64 {
+handlers! {
+    Purse {
+        calls { Do = "do" }
+        timers {
+            Alarm<0> = "t",
+            Alarm<1> = "t-the-longest-name-that-a-timer-can-have-is-one-of-64-characters",
+            Alarm<2> = "plain",
+        }
+    }
+}
+
+impl Handle<Do> for Purse {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, request: Do, ctx: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
         if matches!(request, Do::Add | Do::Keep(_) | Do::Linger(_)) {
             self.add(1, None, ctx);
         }
@@ -71,23 +97,28 @@ impl<const VERSION: u32> Entity for Purse<VERSION> {
             Do::Block(time) => ctx.extension::<Setup>().expect("there is one").block(time).await,
             Do::Tell => self.add(0, None, ctx),
             Do::Clear => *self = Self::default(),
-            Do::Set(name, delay) => ctx.set_timer(&name, delay),
-            Do::Cancel(name) => return ctx.cancel_timer(&name).into(),
+            Do::Set(timer @ Timer::Short, delay) => ctx.set_timer(delay, Alarm::<0>(timer)),
+            Do::Set(timer @ Timer::Long, delay) => ctx.set_timer(delay, Alarm::<1>(timer)),
+            Do::Set(timer @ Timer::Plain, delay) => ctx.set_timer(delay, Alarm::<2>(timer)),
+            Do::Cancel(Timer::Short) => return Ok(ctx.cancel_timer::<Alarm<0>>().into()),
+            Do::Cancel(Timer::Long) => return Ok(ctx.cancel_timer::<Alarm<1>>().into()),
+            Do::Cancel(Timer::Plain) => return Ok(ctx.cancel_timer::<Alarm<2>>().into()),
         }
-        self.count
+        Ok(self.count)
     }
+}
 
-    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
-        self.add(1, Some(name), ctx);
-        if name == "hang" {
+impl<const NUMBER: u8> OnTimer<Alarm<NUMBER>> for Purse {
+    async fn on_timer(
+        &mut self,
+        Alarm(timer): Alarm<NUMBER>,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        self.add(1, Some(timer), ctx);
+        if ctx.key() == "hang" {
             std::future::pending::<()>().await;
         }
-    }
-
-    /// Adds a hundred times the stored version.
-    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
-        let old: Self = stored.decode()?;
-        Ok(Self { count: old.count + 100 * u64::from(stored.version()), ..old })
+        Ok(())
     }
 }
 

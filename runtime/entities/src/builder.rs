@@ -9,96 +9,27 @@ use std::time::Duration;
 
 use regatta::ClusterNode;
 
-use crate::caller::{Entities, call_with_json};
-use crate::entity::{AnyEffect, AnyProjection, Declaration, Effect, EffectAttempt, Entity, Projection};
+use crate::caller::call_with_json;
+use crate::entity::{AnyEffect, AnyProjection, Durable, Projection};
 use crate::error::HostError;
 use crate::host::{self, Activate, Goodbyes, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
 use crate::store::counted::Counted;
 use crate::store::roster::admit_host;
-use crate::store::{Store, StoreError};
+use crate::store::{SharedStore, StoreError};
 use crate::time::FOREVER;
+use crate::typed::earlier::clash_of_forms;
 
 /// The settings with which a node hosts entities of type `E`. Limits are for this kind, on this node.
 ///
-/// ```
-/// # use std::time::Duration;
-/// # use regatta::{ClusterNode, Identity, Limits, Runtime};
-/// # use regatta_entities::{Entities, Entity, EntityContext};
-/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
-/// # struct Session;
-/// # impl Entity for Session {
-/// #     const KIND: &'static str = "session";
-/// #     type Call = ();
-/// #     type Reply = ();
-/// #     async fn call(&mut self, (): (), _: &mut EntityContext<'_>) {}
-/// # }
-/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let limits = Limits { lease: Duration::from_millis(300), ..Limits::default() };
-/// # let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?).limits(limits);
-/// # let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
-/// // A session is gone after half an hour without a call, and when its shard moves.
-/// let sessions = Entities::<Session>::builder().in_memory().idle_timeout(Duration::from_secs(1_800));
-/// let sessions = sessions.host(&node).await?;
-/// sessions.call("alice", ()).await?;
-/// # Ok(()) }
-/// ```
-#[must_use = "nothing is hosted before `host` is called"]
+/// A [`Service`](crate::typed::Service) passes them to the functions of its `settings` and `settings_of`.
+#[must_use]
 pub struct EntitiesBuilder<E> {
     settings: Settings,
     entity: PhantomData<fn() -> E>,
 }
 
-impl<E: Entity> Entities<E> {
-    /// Returns a builder, to host these entities on a node.
-    pub fn builder() -> EntitiesBuilder<E> {
-        let settings = Settings {
-            store: None,
-            is_in_memory: false,
-            store_errors: Arc::default(),
-            shards: 256,
-            idle_timeout: Duration::from_secs(120),
-            handler_timeout: None,
-            start_timeout: Duration::from_secs(60),
-            blocked_timeout: Duration::from_secs(10),
-            entities_max: 1_000_000,
-            queued_bytes_max: 64 << 20,
-            state_bytes_max: 1 << 20,
-            reads_on_lease: false,
-            extensions: Vec::new(),
-            outbox: OutboxSettings {
-                is_enabled: false,
-                effects: Vec::new(),
-                projections: Vec::new(),
-                backlog_max: 1_000_000,
-                message_attempts: 10,
-                feed_age_max: Duration::from_secs(7 * 24 * 3_600),
-                feed_events_max: 100_000,
-                bytes_max: None,
-                request_bytes_max: 1 << 30,
-                overdue_after: Duration::from_secs(60),
-                direct_messages: None,
-            },
-            call_with_json: call_with_json::<E>,
-        };
-        EntitiesBuilder { settings, entity: PhantomData }
-    }
-}
-
-impl<E: Entity> EntitiesBuilder<E> {
-    /// Where the state is kept; the same on all nodes.
-    pub fn store(mut self, store: impl Store) -> Self {
-        self.settings.store = Some(Box::new(Counted::new(store, self.settings.store_errors.clone())));
-        self
-    }
-
-    /// Hosts the entities without a [store](Self::store), so an entity loses its state when it stops or moves. [`Entity`] lists
-    /// the other differences.
-    pub const fn in_memory(mut self) -> Self {
-        self.settings.is_in_memory = true;
-        self
-    }
-
+impl<E> EntitiesBuilder<E> {
     /// The number of shards, from 1 to 4,096; the same on all nodes, and for as long as the store exists. Choose ten or more
     /// for each node that the cluster may get. Default 256.
     pub const fn shards(mut self, shards: u32) -> Self {
@@ -113,7 +44,7 @@ impl<E: Entity> EntitiesBuilder<E> {
     }
 
     /// Drops a handler that still awaits something after this long. Its call fails and is undone, and a timer fires again after a
-    /// minute. What it has done outside of the entity stays. Without a store, this has no effect. By default there is no limit.
+    /// minute. What it has done outside of the entity stays. By default there is no limit.
     ///
     /// With or without it, `check` and the log name a handler that has waited for 5 s.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
@@ -121,7 +52,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// How long [`host`](Self::host) waits for a store that is not up yet, and for a projection that stands still. Default 1 minute.
+    /// How long [`host`](crate::typed::Service::host) waits for a store that is not up yet, and for a projection that stands still. Default 1 minute.
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.settings.start_timeout = timeout.min(FOREVER);
         self
@@ -154,7 +85,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// The largest stored state, and the largest reply, in CBOR. A call that exceeds it fails, and with a store is undone. Default 1 MiB.
+    /// The largest stored state, and the largest reply, in CBOR. A call that exceeds it fails, and is undone. Default 1 MiB.
     pub const fn state_bytes_max(mut self, max: usize) -> Self {
         self.settings.state_bytes_max = max;
         self
@@ -169,41 +100,10 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// Gives handlers a value, such as a client of another service: see [`EntityContext::extension`](crate::EntityContext::extension).
+    /// Gives handlers a value, such as a client of another service: see [`Context::extension`](crate::typed::Context::extension).
     pub fn extension(mut self, value: impl Any + Send + Sync) -> Self {
         self.settings.extensions.push(Box::new(value));
         self
-    }
-
-    /// Lets these entities send and receive [messages](crate::EntityContext::send), have a [feed](crate::Feed), give data to
-    /// timers, and take [calls with ids](Entities::call_once). Set it on all hosts of the kind.
-    ///
-    /// The first node with an outbox brings the store to format 2, for good. Releases without an outbox cannot open that.
-    pub const fn outbox(mut self) -> Self {
-        self.settings.outbox.is_enabled = true;
-        self
-    }
-
-    /// Gives the function that does the effects of type `F`, and enables the [outbox](Self::outbox). See [`Effect`].
-    pub fn effect<F: Effect, R, X: fmt::Display>(
-        mut self,
-        run: impl Fn(F, EffectAttempt) -> R + Send + Sync + 'static,
-    ) -> Self
-    where
-        R: Future<Output = Result<F::Output, X>> + Send + 'static,
-    {
-        let effects = &mut self.settings.outbox.effects;
-        effects.retain(|effect| effect.name != F::NAME);
-        effects.push(AnyEffect::new(run));
-        self.outbox()
-    }
-
-    /// Has one host at a time run a [`Projection`], and enables the [outbox](Self::outbox).
-    pub fn projection<P: Projection<Entity = E>>(mut self) -> Self {
-        let projections = &mut self.settings.outbox.projections;
-        projections.retain(|projection| projection.name != P::NAME);
-        projections.push(AnyProjection::of::<P>());
-        self.outbox()
     }
 
     /// How many messages and effects of all kinds may wait in the store. From then on, calls and timers that would add one
@@ -223,7 +123,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// The bytes that the [ids of requests](Entities::call_once) may take in each shard, with their requests and replies. Above it, a
+    /// The bytes that the [ids of requests](crate::typed::Client::call_once) may take in each shard, with their requests and replies. Above it, a
     /// call with a new id is refused until older ones expire: to forget an id early would let its repeat take effect. Default 1 GiB.
     pub const fn request_bytes_max(mut self, max: u64) -> Self {
         self.settings.outbox.request_bytes_max = max;
@@ -249,7 +149,7 @@ impl<E: Entity> EntitiesBuilder<E> {
     /// message turns out not to be committed, the handler is undone, but not what it has done outside of Regatta.
     ///
     /// By default they may, unless the kind has an [`extension`](Self::extension). Turn it off if a handler of messages or replies
-    /// reaches the outside in another way, such as through a `static` or [`EntityContext::runtime`](crate::EntityContext::runtime).
+    /// reaches the outside in another way, such as through a `static` or [`Context::runtime`](crate::typed::Context::runtime).
     pub const fn direct_messages(mut self, allows: bool) -> Self {
         self.settings.outbox.direct_messages = Some(allows);
         self
@@ -261,46 +161,63 @@ impl<E: Entity> EntitiesBuilder<E> {
         self.settings.outbox.feed_events_max = events_per_shard;
         self
     }
-
-    /// Opens the store, waits until the node is [ready](ClusterNode::ready) and can commit, and starts to take shards. Before that, it brings
-    /// each projection with [`TABLES`](Projection::TABLES) up to date, which may take a rebuild. Give all nodes the store as their
-    /// [`roster`](regatta::cluster::ClusterNodeBuilder::roster), or set [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all.
-    ///
-    /// The node hosts, and keeps running, until it leaves or is shut down. If it leaves, it hands its shards over first.
-    /// Cancel safe: if the future is dropped, nothing is hosted.
-    ///
-    /// # Errors
-    /// [`HostError`].
-    pub async fn host(self, node: &ClusterNode) -> Result<Entities<E>, HostError> {
-        let kind = self.into_any();
-        kind.check()?;
-        AnyKind::check_tables(std::slice::from_ref(&kind))?;
-        Prepared::start_all(vec![kind.prepare(node).await?]).await?;
-        Ok(Entities::new(node.runtime()))
-    }
-
-    pub(crate) fn into_any(self) -> AnyKind {
-        AnyKind {
-            name: E::KIND,
-            entity: TypeId::of::<E>(),
-            declaration: E::declaration(),
-            activate: host::activate::<E>,
-            settings: self.settings,
-        }
-    }
 }
 
-/// An [`EntitiesBuilder`] of any type.
+/// An [`EntitiesBuilder`] of any type, with what its type declares.
 pub(crate) struct AnyKind {
     pub(crate) name: &'static str,
     entity: TypeId,
-    declaration: Option<Declaration>,
+    /// The types of the effects that need a function, and their names. Two kinds may use one name for different types.
+    effects: &'static [TypeId],
+    effect_names: &'static [&'static str],
+    /// A request that could be taken for one of the entity's earlier form.
+    clash: Option<&'static str>,
     activate: Activate,
     settings: Settings,
 }
 
 impl AnyKind {
-    pub(crate) fn is_of<E: Entity>(&self) -> bool {
+    /// With the default settings, and without a store.
+    pub(crate) fn of<E: Durable>() -> Self {
+        let settings = Settings {
+            store: None,
+            store_errors: Arc::default(),
+            shards: 256,
+            idle_timeout: Duration::from_secs(120),
+            handler_timeout: None,
+            start_timeout: Duration::from_secs(60),
+            blocked_timeout: Duration::from_secs(10),
+            entities_max: 1_000_000,
+            queued_bytes_max: 64 << 20,
+            state_bytes_max: 1 << 20,
+            reads_on_lease: false,
+            extensions: Vec::new(),
+            outbox: OutboxSettings {
+                effects: Vec::new(),
+                projections: Vec::new(),
+                backlog_max: 1_000_000,
+                message_attempts: 10,
+                feed_age_max: Duration::from_secs(7 * 24 * 3_600),
+                feed_events_max: 100_000,
+                bytes_max: None,
+                request_bytes_max: 1 << 30,
+                overdue_after: Duration::from_secs(60),
+                direct_messages: None,
+            },
+            call_with_json: call_with_json::<E>,
+        };
+        Self {
+            name: E::KIND,
+            entity: TypeId::of::<E>(),
+            effects: E::EFFECTS,
+            effect_names: E::EFFECT_NAMES,
+            clash: clash_of_forms::<E>(),
+            activate: host::activate::<E>,
+            settings,
+        }
+    }
+
+    pub(crate) fn is_of<E: Durable>(&self) -> bool {
         self.entity == TypeId::of::<E>()
     }
 
@@ -312,9 +229,22 @@ impl AnyKind {
         }
     }
 
-    /// Takes the function of an effect, if the entity lists that. One of the level below lists nothing, and may request any.
+    pub(crate) fn with_store(mut self, store: Option<&SharedStore>) -> Self {
+        let errors = &self.settings.store_errors;
+        self.settings.store = store.map(|store| Box::new(Counted::new(store.clone(), errors.clone())) as _);
+        self
+    }
+
+    pub(crate) fn with_projection<P: Projection>(mut self) -> Self {
+        let projections = &mut self.settings.outbox.projections;
+        projections.retain(|projection| projection.name != P::NAME);
+        projections.push(AnyProjection::of::<P>());
+        self
+    }
+
+    /// Takes the function of an effect, if the entity lists that.
     pub(crate) fn with_listed_effect(mut self, of_type: TypeId, effect: AnyEffect) -> Self {
-        if self.declaration.is_none_or(|declared| declared.effects.contains(&of_type)) {
+        if self.effects.contains(&of_type) {
             let effects = &mut self.settings.outbox.effects;
             effects.retain(|earlier| earlier.name != effect.name);
             effects.push(effect);
@@ -324,24 +254,17 @@ impl AnyKind {
 
     /// Finds the mistakes that need no look at the store or the cluster.
     pub(crate) fn check(&self) -> Result<(), HostError> {
-        let Settings { shards, store, is_in_memory, outbox, .. } = &self.settings;
+        let Settings { shards, store, outbox, .. } = &self.settings;
         if !(1..=SHARDS_MAX).contains(shards) {
             return Err(HostError::BadShards(*shards));
         }
 
         let store = store.as_deref();
-        if outbox.is_enabled && store.and_then(|store| store.outbox()).is_none() {
+        if store.is_some_and(|store| store.outbox().is_none()) {
             return Err(StoreError::no_outbox().into());
         }
         if !outbox.projections.is_empty() && store.and_then(|store| store.sql()).is_none() {
             return Err(StoreError::no_sql().into());
-        }
-        if store.is_some() == *is_in_memory {
-            return Err(HostError::Declaration(format!(
-                "`{}` needs either a store or `in_memory`, and not both; call `store` on its builder to keep its state, or \
-                 `in_memory` if an entity may lose its state",
-                self.name
-            )));
         }
         self.mistake().map_or(Ok(()), |text| Err(HostError::Declaration(text)))
     }
@@ -406,28 +329,22 @@ impl AnyKind {
     }
 
     fn mistake(&self) -> Option<String> {
-        let Declaration { effect_names, clash, .. } = self.declaration?;
         let kind = self.name;
         let outbox = &self.settings.outbox;
-        if !outbox.is_enabled && !self.settings.is_in_memory {
-            return Some(format!(
-                "`{kind}` is a typed entity, and needs an outbox; host it with a `Service`"
-            ));
-        }
-        if let Some(name) = effect_names.iter().find(|name| outbox.effect(name).is_none()) {
+        if let Some(name) = self.effect_names.iter().find(|name| outbox.effect(name).is_none()) {
             return Some(format!(
                 "`{kind}` lists the effect `{name}`, which has no function; call `effect` on its `Service`"
             ));
         }
-        clash.map(|name| {
+        self.clash.map(|name| {
             format!("the request `{name}` of `{kind}` could be taken for its earlier form; choose a name that this lacks, \
                  and first deploy `deny_unknown_fields` if it is a struct of optional fields")
         })
     }
 }
 
-impl<E: Entity> fmt::Debug for EntitiesBuilder<E> {
+impl<E> fmt::Debug for EntitiesBuilder<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EntitiesBuilder").field("kind", &E::KIND).finish_non_exhaustive()
+        f.debug_struct("EntitiesBuilder").finish_non_exhaustive()
     }
 }

@@ -14,7 +14,7 @@ use regatta::{CallError, Runtime, SendError, ServerRef};
 use tracing::field::Empty;
 use tracing::{Instrument, info_span};
 
-use crate::entity::Entity;
+use crate::entity::{AnyReply, Durable};
 use crate::error::{Cause, EntityError};
 use crate::host::{ActiveEntity, HANDLING, Shard, cycles};
 use crate::placement::{is_kind, shard_name};
@@ -22,19 +22,16 @@ use crate::protocol::{Answer, Ask, Attempt, RequestId, is_key};
 use crate::routes::{Route, Routes};
 use crate::time::{FOREVER, sleep};
 
-/// Calls the entities of type `E`, wherever they are. Clones are cheap; keep one rather than making it for each call.
-///
-/// See [`Entity`] for an example. For typed entities, use a [`Client`](crate::typed::Client).
+/// All entities of type `E`, wherever they are: their [feed](Self::feed), their [states](Self::scan), the [tables](Self::tables) of
+/// their projections, and [erasures](Self::erase). [`Client::kind`](crate::typed::Client::kind) returns it. Clones are cheap.
 pub struct Entities<E> {
     router: Arc<Router>,
     pub(crate) timeout: Duration,
     entity: PhantomData<fn() -> E>,
 }
 
-impl<E: Entity> Entities<E> {
-    /// For any node or client of the cluster, whether it hosts these entities or not. It needs no settings and no store.
-    #[must_use]
-    pub fn new(runtime: &Runtime) -> Self {
+impl<E: Durable> Entities<E> {
+    pub(crate) fn new(runtime: &Runtime) -> Self {
         const { assert!(is_kind(E::KIND), "the KIND of an entity has 1 to 64 of a-z, 0-9, `-` and `_`") };
         let router = Router {
             kind: E::KIND,
@@ -45,72 +42,36 @@ impl<E: Entity> Entities<E> {
         Self { router: Arc::new(router), timeout: TIMEOUT, entity: PhantomData }
     }
 
-    /// A copy whose calls take at most this long. The default is 10 s, which outlasts the loss of a node.
+    /// A copy whose operations take at most this long. The default is 10 s, which outlasts the loss of a node.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(FOREVER), ..self.clone() }
     }
 
-    /// Calls the entity with this key, which has 1 to 512 bytes.
-    ///
-    /// The call waits while the entity moves, or its store is away. With a store, it is also repeated if its outcome is
-    /// unknown, and takes effect at most once. Calls that are under way at the same time have no order.
-    ///
-    /// If the future is dropped or the time is over, the call may still take effect, unless it still waits in the entity's queue
-    /// when its owner learns of that.
-    ///
-    /// # Errors
-    /// [`EntityError`], which tells whether the call may have taken effect.
-    pub async fn call(&self, key: &str, request: E::Call) -> Result<E::Reply, EntityError> {
-        let mut sending = self.router.prepare(key, &request)?;
-        drop(request);
-        decode::<E>(&self.router.runtime, &self.router.send(key, &mut sending, self.timeout).await?)
+    /// Encodes a call, with the id of its caller if it has one.
+    pub(crate) fn prepare(
+        &self,
+        key: &str,
+        id: Option<String>,
+        request: &E::Requests,
+    ) -> Result<Sending, EntityError> {
+        let purpose = match id {
+            Some(id) if !is_key(&id) => {
+                return Err(EntityError { cause: Cause::BadId(id.len()), may_have_happened: false });
+            }
+            Some(id) => Purpose::Once(id),
+            None => Purpose::Call,
+        };
+        Ok(Sending { purpose, ..self.router.prepare(key, request)? })
     }
 
-    /// Does what [`call`](Self::call) does, at most once for an id that you choose, such as HTTP's `Idempotency-Key`. A later
-    /// call to this entity with the same id, from any node, gets the first reply. This needs the
-    /// [outbox](crate::EntitiesBuilder::outbox).
-    ///
-    /// The id has 1 to 512 bytes, and is remembered for 24 to 48 hours. A call that has had no effect because it failed does
-    /// not use it up. A repeat, and any such call to an entity with many ids, waits for the entity's previous
-    /// commit and then reads from the store.
-    ///
-    /// # Errors
-    /// [`EntityError`]. Its cause is [`Cause::IdReused`] if the request differs from the first. The owner compares them as its
-    /// build reads them. The order of a map does not count, but that of a `HashSet` does.
-    pub async fn call_once(&self, key: &str, id: &str, request: E::Call) -> Result<E::Reply, EntityError> {
-        if !is_key(id) {
-            return Err(EntityError { cause: Cause::BadId(id.len()), may_have_happened: false });
-        }
-        let mut sending =
-            Sending { purpose: Purpose::Once(id.to_owned()), ..self.router.prepare(key, &request)? };
-        decode::<E>(&self.router.runtime, &self.router.send(key, &mut sending, self.timeout).await?)
-    }
-
-    /// Prepares a call that can be sent again after it has failed or was dropped, and still takes effect at most once.
-    ///
-    /// ```
-    /// # use regatta_entities::{Cause, Entities, Entity, EntityError};
-    /// /// Goes on for as long as the store is away.
-    /// async fn insist<E: Entity>(entities: &Entities<E>, key: &str, call: &E::Call) -> Result<E::Reply, EntityError> {
-    ///     let mut request = entities.request(key, call)?;
-    ///     loop {
-    ///         match request.send().await {
-    ///             Err(error) if matches!(error.cause(), Cause::Store(_)) => {}
-    ///             result => return result,
-    ///         }
-    ///     }
-    /// }
-    /// ```
-    ///
-    /// # Errors
-    /// The key is not valid, or the request cannot be encoded.
-    pub fn request(&self, key: &str, request: &E::Call) -> Result<Request<E>, EntityError> {
-        Ok(Request {
-            sending: self.router.prepare(key, request)?,
-            key: key.to_owned(),
-            entities: self.clone(),
-        })
+    /// With a store, the call takes effect at most once, however often it is sent. Cancel safe.
+    pub(crate) async fn send(&self, key: &str, sending: &mut Sending) -> Result<AnyReply<E>, EntityError> {
+        let reply = self.router.send(key, sending, self.timeout).await?;
+        Codec::Cbor
+            .decode_lenient(&reply)
+            .inspect_err(|error| self.runtime().note_refusal("reply", E::KIND, error))
+            .map_err(|error| EntityError { cause: Cause::BadReply(error), may_have_happened: true })
     }
 
     /// Has an entity store its state in this version, or in a later one.
@@ -138,13 +99,13 @@ impl<E: Entity> Entities<E> {
 }
 
 /// Makes the call of an operator, whose request was written as JSON. Returns the reply as it is. A dry run only reads the request.
-pub(crate) fn call_with_json<E: Entity>(
+pub(crate) fn call_with_json<E: Durable>(
     runtime: &Runtime,
     request: OperateEntity,
 ) -> BoxFuture<'static, Result<Vec<u8>, String>> {
     let router = Entities::<E>::new(runtime).router;
     Box::pin(async move {
-        let call = Codec::decode_from_json::<E::Call>(&request.cbor);
+        let call = Codec::decode_from_json::<E::Requests>(&request.cbor);
         let call = call.map_err(|error| format!("that is no request for a {}: {error}", E::KIND))?;
         let mut sending = router.prepare(&request.key, &call).map_err(|error| error.to_string())?;
         if request.dry_run {
@@ -166,44 +127,16 @@ impl<E> fmt::Debug for Entities<E> {
     }
 }
 
-/// One call to an entity: see [`Entities::request`].
-pub struct Request<E> {
-    entities: Entities<E>,
-    key: String,
-    sending: Sending,
-}
-
-impl<E: Entity> Request<E> {
-    /// Sends it, as [`Entities::call`] does. If it has taken effect before, this returns the reply that it had then. An
-    /// entity without a store remembers no requests, and handles it again.
-    ///
-    /// Cancel safe: it can be sent again after the future was dropped.
-    ///
-    /// # Errors
-    /// [`EntityError`], which tells whether this or an earlier sending may have taken effect.
-    pub async fn send(&mut self) -> Result<E::Reply, EntityError> {
-        let router = &self.entities.router;
-        decode::<E>(&router.runtime, &router.send(&self.key, &mut self.sending, self.entities.timeout).await?)
-    }
-}
-
-impl<E> fmt::Debug for Request<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Request")
-            .field("entities", &self.entities)
-            .field("key", &self.key)
-            .finish_non_exhaustive()
-    }
-}
-
 /// What stays the same over the attempts of a call.
-struct Sending {
+#[derive(Debug)]
+pub(crate) struct Sending {
     id: RequestId,
     body: Vec<u8>,
     purpose: Purpose,
     may_have_happened: bool,
 }
 
+#[derive(Debug)]
 enum Purpose {
     Call,
     /// With the caller's id.
@@ -366,8 +299,7 @@ impl Router {
             Ok(Answer::Moving) => (false, Setback::Passing(Cause::NoOwner(name()))),
             Ok(Answer::Overloaded) => (false, Setback::Passing(Cause::Overloaded)),
             Ok(Answer::Store(error)) => (false, Setback::Passing(Cause::Store(error))),
-            // Without a store, there is no earlier state to return to.
-            Ok(Answer::Failed(reason)) => (!has_store, Setback::Final(Cause::Failed(reason))),
+            Ok(Answer::Failed(reason)) => (false, Setback::Final(Cause::Failed(reason))),
             Ok(Answer::IdReused) => (false, Setback::Final(Cause::IdReused)),
             Ok(Answer::Cycle(path)) => (false, Setback::Final(Cause::Cycle(path))),
             Ok(Answer::Forgotten { .. }) if is_retry => (false, Setback::Final(Cause::Forgotten)),
@@ -395,13 +327,6 @@ fn after_error(error: CallError, has_store: bool, shard: impl Fn() -> String) ->
         }
         error => Setback::Final(Cause::Call(error)),
     }
-}
-
-fn decode<E: Entity>(runtime: &Runtime, reply: &[u8]) -> Result<E::Reply, EntityError> {
-    Codec::Cbor
-        .decode_lenient(reply)
-        .inspect_err(|error| runtime.note_refusal("reply", E::KIND, error))
-        .map_err(|error| EntityError { cause: Cause::BadReply(error), may_have_happened: true })
 }
 
 /// Counts a call as waiting until it is dropped.

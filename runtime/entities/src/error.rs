@@ -23,7 +23,7 @@ impl EntityError {
     }
 
     /// Whether any attempt may have changed the entity, or may still do so. To try again in that case, use a
-    /// [`Request`](crate::Request).
+    /// [`call_once`](crate::typed::Client::call_once).
     #[must_use]
     pub const fn may_have_happened(&self) -> bool {
         self.may_have_happened
@@ -97,7 +97,7 @@ pub enum Cause {
     /// The call to the shard has failed.
     #[error(transparent)]
     Call(CallError),
-    /// The [id of the request](crate::Entities::call_once) is empty, or has more than 512 bytes.
+    /// The [id of the request](crate::typed::Client::call_once) is empty, or has more than 512 bytes.
     #[error("the id of the request has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
     BadId(usize),
     /// The entity has handled a different request with this id.
@@ -151,7 +151,7 @@ pub enum QueryError {
     #[error("the key has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
     BadKey(usize),
     /// The query could not be served. The text gives the reason, such as no host in reach, a failed store, an
-    /// overloaded host, a kind without an outbox, or that this node is leaving the cluster. Repeat the query once the
+    /// overloaded host, a kind without a store, or that this node is leaving the cluster. Repeat the query once the
     /// cause is gone.
     #[error("{0}")]
     Unavailable(String),

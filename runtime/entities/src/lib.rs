@@ -4,8 +4,7 @@
 //! a [store] before it replies, and each call takes effect at most once, whatever fails. The same commit can send messages to other
 //! entities, request an [`Effect`], and add events to a [`Feed`], which a [`Projection`] turns into tables.
 //!
-//! **Begin with the module [`typed`]**, which has an example. It builds on [`Entity`], the level below, where an entity has one type
-//! for all requests, and may do without a store.
+//! **Begin with the module [`typed`]**, which has an example.
 //!
 //! In the repository, `docs/ENTITIES.md`, `docs/OUTBOX.md` and `docs/PROJECTIONS.md` state the guarantees and the limits.
 //! `docs/STORES.md` says how to run the database.
@@ -26,7 +25,7 @@
 //! |---|---|
 //! | `transfer` | exports a kind from a store, and imports it |
 //! | `http` | errors, idempotency keys and feeds for axum |
-//! | `typed` | a handler for each request, on top of `Entity`; a service of several kinds |
+//! | `typed` | a service of several kinds, its client, and an entity in a unit test |
 //! | `builder` | checks the store and the other nodes, and starts to host |
 //! | `query` | reads the feed and the states, through any host; reads the tables of projections |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
@@ -60,11 +59,8 @@ pub mod transfer;
 pub mod typed;
 
 pub use builder::EntitiesBuilder;
-pub use caller::{Entities, Request};
-pub use entity::{
-    Effect, EffectAttempt, EffectError, Emits, Entity, EntityContext, Projection, Rate, StoredReply,
-    StoredState,
-};
+pub use caller::Entities;
+pub use entity::{Effect, EffectAttempt, EffectError, Projection, Rate, StoredState};
 pub use error::{Cause, EntityError, HostError, QueryError, WaitError};
 pub use operation::Erased;
 pub use outbox::Cursor;

@@ -146,7 +146,7 @@ async fn host(nodes: &[Node], service: impl Fn() -> (Service, Option<Postgres>))
                 Some(store) => service.host(&node, store).await,
                 None => service.host_in_memory(&node).await,
             };
-            hosted.map(drop).expect("it hosts")
+            hosted.map(drop).expect("it hosts");
         })
     });
     join_all(hosting).await.into_iter().for_each(|hosted| hosted.expect("it hosts"));

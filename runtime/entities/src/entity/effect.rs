@@ -12,8 +12,8 @@ use thiserror::Error;
 use crate::placement::is_kind;
 use crate::time::FOREVER;
 
-/// Something to do outside of an entity, such as a mail or a payment. A handler [requests](crate::EntityContext::effect) it,
-/// and a function that the [builder](crate::EntitiesBuilder::effect) was given does it, while the entity goes on.
+/// Something to do outside of an entity, such as a mail or a payment. A handler [requests](crate::typed::Context::effect) it,
+/// and a function that the [service](crate::typed::Service::effect) was given does it, while the entity goes on.
 ///
 /// An effect runs at least once unless its [deadline](Self::DEADLINE) passes first. Effects have no order.
 ///
@@ -22,7 +22,7 @@ use crate::time::FOREVER;
 /// or [give up](EffectAttempt::give_up). The entity gets exactly one result.
 ///
 /// ```
-/// # use regatta_entities::{Effect, EffectAttempt, EntitiesBuilder, Entity};
+/// # use regatta_entities::{Effect, EffectAttempt, typed::Service};
 /// # async fn mail(_to: &str, _message_id: &str) -> std::io::Result<()> { Ok(()) }
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// struct Receipt {
@@ -38,9 +38,7 @@ use crate::time::FOREVER;
 ///     mail(&receipt.to, attempt.idempotency_key()).await
 /// }
 ///
-/// # fn with_receipts<Cart: Entity>(carts: EntitiesBuilder<Cart>) -> EntitiesBuilder<Cart> {
-/// carts.effect(send_receipt)
-/// # }
+/// let service = Service::new().effect(send_receipt);
 /// ```
 pub trait Effect: Message {
     /// Tells these effects from others in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
@@ -122,7 +120,7 @@ pub(crate) enum AfterFailure {
 
 impl EffectAttempt {
     /// What all attempts of this effect have, and no other: the key that the entity has
-    /// [given it](crate::EntityContext::effect_with_key), or else 32 hexadecimal digits. Give it to the service that you call.
+    /// [given it](crate::typed::Context::effect_with_key), or else 32 hexadecimal digits. Give it to the service that you call.
     #[must_use]
     pub fn idempotency_key(&self) -> &str {
         &self.idempotency_key

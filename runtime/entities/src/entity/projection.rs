@@ -2,13 +2,13 @@
 
 use regatta::server::Codec;
 
-use super::{Emits, StoredState};
+use super::{Durable, StoredState};
 use crate::outbox::TableSetId;
 use crate::placement::is_kind;
 use crate::store::Sql;
 
 /// Keeps tables of your own up to date from the feed of a kind, in the database of its store. Give it to the
-/// [builder](crate::EntitiesBuilder::projection) on every host, and read the tables through [`Tables`](crate::Tables).
+/// [service](crate::typed::Service::projection) on every host, and read the tables through [`Tables`](crate::Tables).
 ///
 /// The statements are committed together with the projection's cursor, so each event counts exactly once. If one fails, the
 /// projection stands still, reports that and tries again.
@@ -18,16 +18,13 @@ use crate::store::Sql;
 /// emit an event with each change that the tables show.
 ///
 /// ```
-/// # use regatta_entities::{Emits, Entity, EntityContext, Projection, store::Sql};
+/// # use regatta_entities::{Projection, store::Sql, typed::{Durable, handlers}};
 /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
 /// # struct Wallet { cents: i64 }
-/// # impl Entity for Wallet {
-/// #     const KIND: &'static str = "wallet";
-/// #     type Call = ();
-/// #     type Reply = ();
-/// #     async fn call(&mut self, (): (), _: &mut EntityContext<'_>) {}
-/// # }
-/// impl Emits for Wallet {
+/// # handlers! { Wallet {} }
+/// # fn main() {}
+/// impl Durable for Wallet {
+///     const KIND: &str = "wallet";
 ///     /// The cents that were added.
 ///     type Event = i64;
 /// }
@@ -71,14 +68,14 @@ pub trait Projection: 'static {
     /// projection changes without an outage.
     ///
     /// For example, `{orders}` becomes `regatta_orders_v2_1` in the first build of version 2. That name has neither the kind
-    /// nor the projection, so [`host`](crate::EntitiesBuilder::host) refuses a table that another projection has.
+    /// nor the projection, so [`host`](crate::typed::Service::host) refuses a table that another projection has.
     ///
     /// Without any, the statements name the tables themselves, and a rebuild empties them in place. It waits until all hosts have
     /// the same version, and a build with a lower version leaves the tables alone.
     const TABLES: &'static [&'static str] = &[];
 
     /// The kind whose feed it follows.
-    type Entity: Emits;
+    type Entity: Durable;
 
     /// Begins a rebuild: creates the [`TABLES`](Self::TABLES). Without any, it leaves the tables empty, whether they exist or not.
     fn reset() -> Vec<Sql>;
@@ -87,7 +84,7 @@ pub trait Projection: 'static {
     fn state(key: &str, state: Self::Entity) -> Vec<Sql>;
 
     /// Applies an event. Those of one key come in order.
-    fn event(key: &str, event: <Self::Entity as Emits>::Event) -> Vec<Sql>;
+    fn event(key: &str, event: <Self::Entity as Durable>::Event) -> Vec<Sql>;
 
     /// Removes all that the tables have of a key that was [erased](crate::Entities::erase), or deleted by an operator. They may
     /// lack its last events. With `None`, the default, the projection is rebuilt instead.

@@ -3,50 +3,16 @@
 use std::sync::OnceLock;
 
 use regatta::server::{Codec, CodecError, Message};
+use serde::de::DeserializeOwned;
 use serde_bytes::ByteBuf;
 
-use super::{Effect, EffectError, Entity};
+use super::{Accepts, Answer, AnyReply, AnyRequest, AskError, Context, Effect, EffectError, Failure};
 use crate::outbox::Address;
 
-/// The reply to an [`ask`](crate::EntityContext::ask), or the result of an [`effect`](crate::EntityContext::effect), each with
-/// its request.
+/// The reply to an [`ask`](Context::ask), or the result of an [`effect`](Context::effect), each with its request.
 ///
-/// No reply is lost by mistake: if [`Entity::reply`] does not read it, or it cannot be decoded, it fails as any message can,
-/// and is parked in the end. Only an effect's `Ok(())` and a cancellation need not be read.
-///
-/// ```
-/// # use regatta_entities::{Entity, EntityContext, StoredReply};
-/// # use serde::{Deserialize, Serialize};
-/// # #[derive(Serialize, Deserialize)]
-/// # struct Debit(u64);
-/// # #[derive(Default, Serialize, Deserialize)]
-/// # struct Wallet;
-/// # impl Entity for Wallet {
-/// #     const KIND: &'static str = "wallet";
-/// #     type Call = Debit;
-/// #     type Reply = bool;
-/// #     async fn call(&mut self, _: Debit, _: &mut EntityContext<'_>) -> bool { true }
-/// # }
-/// #[derive(Default, Serialize, Deserialize)]
-/// struct Ticket {
-///     paid_cents: u64,
-/// }
-///
-/// impl Entity for Ticket {
-/// #   const KIND: &'static str = "ticket";
-/// #   type Call = String;
-/// #   type Reply = ();
-///     async fn call(&mut self, buyer: String, ctx: &mut EntityContext<'_>) {
-///         ctx.ask::<Wallet>(&buyer, Debit(1_500));
-///     }
-///
-///     async fn reply(&mut self, reply: &StoredReply, _: &mut EntityContext<'_>) {
-///         if let Some((Debit(cents), true)) = reply.of::<Wallet>() {
-///             self.paid_cents += cents;
-///         }
-///     }
-/// }
-/// ```
+/// No reply is lost by mistake: if no handler takes it, or it cannot be decoded, it fails as any message can, and is parked in the
+/// end. Only an effect's `Ok(())` and a cancellation need no handler.
 #[derive(Debug)]
 pub struct StoredReply {
     /// The kind of its sender.
@@ -54,25 +20,11 @@ pub struct StoredReply {
     request: Vec<u8>,
     reply: Result<ByteBuf, String>,
     is_cancellation: bool,
-    /// Set when the handler reads it.
+    /// Set when it is decoded for a handler.
     decoded: OnceLock<Result<(), CodecError>>,
 }
 
 impl StoredReply {
-    /// The request and its reply, if an entity of type `E` has replied. [`sender`](crate::EntityContext::sender) has its key.
-    pub fn of<E: Entity>(&self) -> Option<(E::Call, E::Reply)> {
-        let (request, reply) = (self.kind == E::KIND).then(|| self.decode())??;
-        Some((request, reply.ok()?))
-    }
-
-    /// The request, if an operator has dropped or cancelled an `ask` to an entity of type `E`, or has erased that entity. Unless it
-    /// was erased, the entity has not handled the request. [`of`](Self::of) returns `None` then, and counts as reading it.
-    pub fn of_cancelled<E: Entity>(&self) -> Option<E::Call> {
-        let (request, _) =
-            (self.kind == E::KIND && self.reply.is_err()).then(|| self.decode::<_, E::Reply>())??;
-        Some(request)
-    }
-
     /// The effect and its result, if it is an `F`.
     pub fn of_effect<F: Effect>(&self) -> Option<(F, Result<F::Output, EffectError>)> {
         (self.effect() == Some(F::NAME)).then(|| self.decode())?
@@ -92,38 +44,23 @@ impl StoredReply {
         self.kind.strip_prefix(Address::EFFECT)
     }
 
-    pub(crate) fn kind(&self) -> &str {
-        &self.kind
-    }
-
-    /// Whether the handler has tried to read it, in vain.
-    pub(crate) fn is_unreadable(&self) -> bool {
-        self.decoded.get().is_some_and(Result::is_err)
-    }
-
     /// Whether a handler need not read it.
-    pub(crate) fn is_dispensable(&self) -> bool {
+    fn is_dispensable(&self) -> bool {
         match &self.reply {
             Ok(output) => self.effect().is_some() && Codec::Cbor.decode::<()>(output).is_ok(),
             Err(_) => self.is_cancellation,
         }
     }
 
-    /// Fails unless the handler has got what this says.
-    pub(crate) fn check_read(&self) -> Result<(), String> {
-        let kind = &self.kind;
-        match (self.decoded.get(), &self.reply) {
-            (Some(Ok(())), _) => Ok(()),
-            (Some(Err(error)), _) => Err(format!("cannot read the reply of `{kind}`: {error}")),
-            (None, _) if self.is_dispensable() => Ok(()),
-            (None, Ok(_)) => Err(format!("does not read the reply of `{kind}` in `Entity::reply`")),
-            (None, Err(reason)) => {
-                Err(format!("does not read in `Entity::reply` that `{kind}` has failed: {reason}"))
-            }
+    /// Fails if it was decoded in vain.
+    pub(crate) fn check_readable(&self) -> Result<(), String> {
+        match self.decoded.get() {
+            Some(Err(error)) => Err(format!("cannot read the reply of `{}`: {error}", self.kind)),
+            _ => Ok(()),
         }
     }
 
-    fn decode<Q: Message, R: Message>(&self) -> Option<(Q, Result<R, EffectError>)> {
+    fn decode<Q: Message, R: DeserializeOwned>(&self) -> Option<(Q, Result<R, EffectError>)> {
         let decoded = Codec::Cbor.decode(&self.request).and_then(|request| match &self.reply {
             Ok(reply) => Ok((request, Ok(Codec::Cbor.decode_lenient(reply)?))),
             Err(reason) => {
@@ -133,4 +70,33 @@ impl StoredReply {
         self.decoded.get_or_init(|| decoded.as_ref().map(|_| ()).map_err(CodecError::clone));
         decoded.ok()
     }
+}
+
+/// The stored reply, if it is that of a `T` to an `R`.
+pub fn answer<E, T: Accepts<R>, R>(
+    stored: &StoredReply,
+    ctx: &Context<'_, E>,
+) -> Result<Option<Answer<T, R>>, Failure> {
+    let decoded = (stored.kind == T::KIND).then(|| stored.decode::<AnyRequest<T>, AnyReply<T>>()).flatten();
+    let Some((any, reply)) = decoded else { return Ok(None) };
+    let Some(request) = T::unwrap(any.request) else { return Ok(None) };
+
+    let mismatch = || Failure::new(format_args!("the reply to `{}` is that of another request", T::NAME));
+    let result = match reply {
+        Ok(reply) => reply.into_result().ok_or_else(mismatch)?.map_err(AskError::Rejected),
+        Err(_) => Err(AskError::Cancelled),
+    };
+    let key = ctx.sender.map(|sender| sender.key.to_owned()).unwrap_or_default();
+    Ok(Some(Answer { key, request, result }))
+}
+
+/// Fails, unless the host will fail with a better reason, or the reply tells nothing.
+pub fn unlisted_reply(stored: &StoredReply) -> Result<(), Failure> {
+    if stored.check_readable().is_err() || stored.is_dispensable() {
+        return Ok(());
+    }
+    let (section, name) = stored.effect().map_or(("replies", &*stored.kind), |effect| ("effects", effect));
+    Err(Failure::new(format_args!(
+        "it has no handler for this answer of `{name}`; list one under `{section}`"
+    )))
 }

@@ -14,8 +14,6 @@ use crate::store::erased::AnyStore;
 /// What the [builder](crate::EntitiesBuilder) sets.
 pub(crate) struct Settings {
     pub(crate) store: Option<Box<dyn AnyStore>>,
-    /// Whether the program has chosen to have no store.
-    pub(crate) is_in_memory: bool,
     /// How many operations of the store have failed. The store itself counts them.
     pub(crate) store_errors: Arc<AtomicU64>,
     pub(crate) shards: u32,
@@ -36,7 +34,6 @@ type CallWithJson = fn(&Runtime, OperateEntity) -> BoxFuture<'static, Result<Vec
 
 /// What the [builder](crate::EntitiesBuilder) sets.
 pub(crate) struct OutboxSettings {
-    pub(crate) is_enabled: bool,
     pub(crate) effects: Vec<AnyEffect>,
     pub(crate) projections: Vec<AnyProjection>,
     pub(crate) backlog_max: u64,

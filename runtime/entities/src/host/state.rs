@@ -9,7 +9,7 @@ use regatta_text::name_text;
 
 use super::health::Health;
 use super::health::findings::argument;
-use super::outbox::state::{Outbox, Tables};
+use super::outbox::state::Outbox;
 use super::settings::Settings;
 use super::siblings::{CommitStatus, Siblings};
 use super::terms::Terms;
@@ -38,7 +38,6 @@ pub(crate) struct Host {
     pub(crate) health: Health,
     pub(crate) commits: CommitStatus,
     pub(crate) terms: Terms,
-    pub(crate) tables: Tables,
     pub(crate) outbox: Option<Outbox>,
 }
 
@@ -55,7 +54,6 @@ impl Host {
         layout: Layout,
         settings: Settings,
         node: &ClusterNode,
-        has_tables: bool,
         goodbyes: Goodbyes,
     ) -> Self {
         let joint = settings.store.as_deref().and_then(AnyStore::joint);
@@ -66,7 +64,7 @@ impl Host {
             has_shortcuts: has_shortcuts(),
             shared_kind: kind.into(),
             layout,
-            outbox: settings.outbox.is_enabled.then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
+            outbox: settings.store.is_some().then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
             settings,
             node: node.clone(),
             runtime: node.runtime().clone(),
@@ -74,7 +72,6 @@ impl Host {
             health: Health::new(kind, node.runtime()),
             commits: CommitStatus::default(),
             terms: Terms::new(goodbyes),
-            tables: Tables::new(has_tables),
         }
     }
 
@@ -89,7 +86,7 @@ impl Host {
     /// Whether its entities may handle messages that are not read from the store.
     pub(crate) fn takes_direct_messages(&self) -> bool {
         let allows = self.settings.outbox.direct_messages.unwrap_or(self.settings.extensions.is_empty());
-        allows && self.has_shortcuts && self.outbox.is_some() && self.joint_store().is_some()
+        allows && self.has_shortcuts && self.joint_store().is_some()
     }
 
     pub(crate) fn now(&self) -> Instant {

@@ -12,7 +12,7 @@ use futures_util::{Stream, StreamExt, stream};
 use serde::Serialize;
 
 use crate::caller::{Entities, TIMEOUT};
-use crate::entity::Emits;
+use crate::entity::Durable;
 use crate::error::QueryError;
 use crate::outbox::Cursor;
 use crate::protocol::is_key;
@@ -57,7 +57,7 @@ impl EventStream {
     /// Follows one entity. `view` chooses what the reader sees of its state. The changes are exactly those after that state.
     ///
     /// A key that is not valid gets status 400.
-    pub fn of_entity<E: Emits, S: Serialize>(
+    pub fn of_entity<E: Durable, S: Serialize>(
         self,
         entities: Entities<E>,
         key: impl Into<String>,
@@ -84,7 +84,7 @@ impl EventStream {
     /// projection after [`Tables::wait_for`](crate::Tables::wait_for).
     ///
     /// No change is missed. The first ones may be a part of the state already, so let each event replace what the reader has of its key.
-    pub fn of_kind<E: Emits, S: Serialize, L>(
+    pub fn of_kind<E: Durable, S: Serialize, L>(
         self,
         entities: Entities<E>,
         load: impl FnOnce(Cursor) -> L + Send + 'static,
@@ -115,7 +115,7 @@ fn unless_lost<T>(resumed: Result<T, QueryError>) -> Result<Option<T>, QueryErro
 }
 
 /// `open` gives the state, unless the reader resumes, and the feed after it.
-fn respond<E: Emits>(
+fn respond<E: Durable>(
     open: impl Future<Output = Result<(Option<String>, Feed<E>), QueryError>> + Send + 'static,
 ) -> Response {
     // This goes out at once, with the head of the response, also while the store is away.
@@ -133,7 +133,7 @@ fn respond<E: Emits>(
     ([("x-accel-buffering", "no")], Sse::new(all)).into_response()
 }
 
-fn changes<E: Emits>(feed: Feed<E>) -> impl Stream<Item = Event> {
+fn changes<E: Durable>(feed: Feed<E>) -> impl Stream<Item = Event> {
     stream::unfold(Some(feed), |feed| async {
         let mut feed = feed?;
         Some(match next_change(&mut feed).await {
@@ -148,7 +148,7 @@ fn changes<E: Emits>(feed: Feed<E>) -> impl Stream<Item = Event> {
     })
 }
 
-async fn next_change<E: Emits>(feed: &mut Feed<E>) -> Result<Event, QueryError> {
+async fn next_change<E: Durable>(feed: &mut Feed<E>) -> Result<Event, QueryError> {
     #[derive(Serialize)]
     struct Change<T> {
         key: String,
@@ -163,12 +163,12 @@ async fn next_change<E: Emits>(feed: &mut Feed<E>) -> Result<Event, QueryError> 
 }
 
 /// A feed must find out that its store is away before its stream says `live` again.
-fn impatient<E: Emits>(entities: &Entities<E>) -> Entities<E> {
+fn impatient<E: Durable>(entities: &Entities<E>) -> Entities<E> {
     entities.with_timeout(entities.timeout.min(TIMEOUT))
 }
 
 /// Each event has data, because Firefox ignores the id of one without.
-fn event<E: Emits>(name: &'static str, data: &str, feed: &Feed<E>) -> Event {
+fn event<E: Durable>(name: &'static str, data: &str, feed: &Feed<E>) -> Event {
     Event::default().event(name).id(feed.cursor().to_string()).data(data)
 }
 

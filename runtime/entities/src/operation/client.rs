@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::{Done, Operation, Progress, Request};
 use crate::caller::Entities;
-use crate::entity::Entity;
+use crate::entity::Durable;
 use crate::error::QueryError;
 use crate::host::OperationServer;
 use crate::placement::{Layout, mix, operation_servers_group};
@@ -23,12 +23,12 @@ pub struct Erased {
     pub projections: Vec<(String, String)>,
 }
 
-impl<E: Entity> Entities<E> {
+impl<E: Durable> Entities<E> {
     /// Erases all that the store has of a key: its state and timers, its effects, the messages to and from it that still wait, its
     /// events and its request ids. The next call meets the default.
     ///
     /// An effect that runs is dropped, and so is a handler that has not ended after a second. The sender of an erased `ask` gets a
-    /// [cancellation](crate::StoredReply::of_cancelled). Each projection [removes the key](crate::Projection::erase) or is rebuilt;
+    /// [cancellation](crate::typed::AskError::Cancelled). Each projection [removes the key](crate::Projection::erase) or is rebuilt;
     /// this waits up to 5 s for that, and returns those that are not done. Backups, logs and copies in other
     /// entities stay.
     ///
@@ -36,8 +36,8 @@ impl<E: Entity> Entities<E> {
     /// If the future is dropped, the erasure may stay incomplete.
     ///
     /// ```
-    /// # use regatta_entities::{Entities, Entity, QueryError};
-    /// async fn close_account<E: Entity>(customers: &Entities<E>, customer: &str) -> Result<(), QueryError> {
+    /// # use regatta_entities::{Entities, QueryError, typed::Durable};
+    /// async fn close_account<E: Durable>(customers: &Entities<E>, customer: &str) -> Result<(), QueryError> {
     ///     for (projection, reason) in customers.erase(customer).await?.projections {
     ///         println!("{projection} may still have the customer: {reason}");
     ///     }

@@ -174,7 +174,7 @@ fn has_member_on(runtime: &Runtime, group: String, node: Incarnation) -> bool {
     runtime.group_members(group).iter().any(|member| member.incarnation() == node)
 }
 
-/// Whether a text may be an [`Entity::KIND`](crate::Entity::KIND).
+/// Whether a text may be an [`Durable::KIND`](crate::typed::Durable::KIND).
 pub(crate) const fn is_kind(kind: &str) -> bool {
     let mut left = kind.as_bytes();
     while let [b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_', rest @ ..] = left {

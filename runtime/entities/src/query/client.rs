@@ -6,7 +6,7 @@ use std::time::Duration;
 use regatta::{Pid, Runtime, ServerRef};
 
 use crate::caller::Entities;
-use crate::entity::Entity;
+use crate::entity::Durable;
 use crate::error::QueryError;
 use crate::host::QueryServer;
 use crate::placement::{mix, query_servers_group};
@@ -24,7 +24,7 @@ pub(super) struct QueryClient {
 }
 
 impl QueryClient {
-    pub(super) fn of<E: Entity>(entities: &Entities<E>) -> Self {
+    pub(super) fn of<E: Durable>(entities: &Entities<E>) -> Self {
         Self {
             runtime: entities.runtime().clone(),
             kind: E::KIND,

@@ -12,20 +12,20 @@ use regatta::server::Codec;
 use super::client::{QueryClient, wrong_answer};
 use super::wait::snapshot;
 use crate::caller::Entities;
-use crate::entity::Emits;
+use crate::entity::Durable;
 use crate::error::QueryError;
 use crate::outbox::{Cursor, StoredEvent, Witness};
 use crate::protocol::{EventPage, Found, Query, is_key};
 
-/// Reads the events that entities have [emitted](crate::EntityContext::emit): each once, without a gap, and those of one key
+/// Reads the events that entities have [emitted](crate::typed::Context::emit): each once, without a gap, and those of one key
 /// in order. Events of different keys have no order.
 ///
 /// A slow reader holds nothing up. It keeps one page of events, of about 256 KiB.
 ///
 /// ```
-/// # use regatta_entities::{Emits, Entities, QueryError, Start};
+/// # use regatta_entities::{Entities, QueryError, Start, typed::Durable};
 /// /// Shows ten events, and returns where to go on.
-/// async fn show<E: Emits<Event = String>>(rooms: &Entities<E>, saved: Option<&str>) -> Result<String, QueryError> {
+/// async fn show<E: Durable<Event = String>>(rooms: &Entities<E>, saved: Option<&str>) -> Result<String, QueryError> {
 ///     let start = match saved {
 ///         Some(cursor) => Start::After(cursor.parse()?),
 ///         None => Start::Oldest,
@@ -89,7 +89,7 @@ pub struct FeedEvent<T> {
     pub time: SystemTime,
 }
 
-impl<E: Emits> Entities<E> {
+impl<E: Durable> Entities<E> {
     /// Starts to read the events of all these entities.
     ///
     /// # Errors
@@ -112,8 +112,8 @@ impl<E: Emits> Entities<E> {
     /// The committed state of one entity, and a feed with exactly the events that follow it. It does not start the entity.
     ///
     /// ```
-    /// # use regatta_entities::{Emits, Entities, QueryError};
-    /// async fn mirror<E: Emits>(rooms: &Entities<E>, apply: impl Fn(&mut E, E::Event)) -> Result<(), QueryError> {
+    /// # use regatta_entities::{Entities, QueryError, typed::Durable};
+    /// async fn mirror<E: Durable>(rooms: &Entities<E>, apply: impl Fn(&mut E, E::Event)) -> Result<(), QueryError> {
     ///     let (mut room, mut feed) = rooms.watch("lobby").await?;
     ///     loop {
     ///         apply(&mut room, feed.next().await?.event);
@@ -133,7 +133,7 @@ impl<E: Emits> Entities<E> {
     }
 }
 
-impl<E: Emits> Feed<E> {
+impl<E: Durable> Feed<E> {
     /// Waits for the next event, for any time. Cancel safe.
     ///
     /// # Errors
@@ -218,7 +218,7 @@ impl<E: Emits> Feed<E> {
     }
 }
 
-impl<E: Emits> fmt::Debug for Feed<E> {
+impl<E: Durable> fmt::Debug for Feed<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Feed").field("kind", &E::KIND).field("key", &self.key).finish_non_exhaustive()
     }

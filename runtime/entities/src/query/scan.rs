@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use super::client::{QueryClient, wrong_answer};
 use crate::caller::Entities;
-use crate::entity::{Entity, StoredState};
+use crate::entity::{Durable, StoredState};
 use crate::error::{Cause, QueryError};
 use crate::protocol::{Found, KEY_BYTES_MAX, Query, State, StatePage};
 
@@ -18,8 +18,8 @@ pub struct ScanPage<E> {
     pub next: Option<String>,
 }
 
-impl<E: Entity> Entities<E> {
-    /// Reads a page of the committed states that are not the default. It starts no entity, and needs no outbox.
+impl<E: Durable> Entities<E> {
+    /// Reads a page of the committed states that are not the default. It starts no entity.
     ///
     /// Begin with an empty `after`. A page has at most `max` entities, from 1 to 1,000, and about 256 KiB; it may be empty
     /// although more follow. The order is by shard, and then by key. A scan is no snapshot, but has each entity once that
@@ -28,8 +28,8 @@ impl<E: Entity> Entities<E> {
     /// On a node that does not host the kind, each state must fit into a message between nodes.
     ///
     /// ```
-    /// # use regatta_entities::{Entities, Entity, QueryError};
-    /// async fn count<E: Entity>(entities: &Entities<E>) -> Result<usize, QueryError> {
+    /// # use regatta_entities::{Entities, QueryError, typed::Durable};
+    /// async fn count<E: Durable>(entities: &Entities<E>) -> Result<usize, QueryError> {
     ///     let mut count = 0;
     ///     let mut next = Some(String::new());
     ///     while let Some(after) = next {
@@ -54,10 +54,10 @@ impl<E: Entity> Entities<E> {
         Ok(ScanPage { entities: page.states.into_iter().map(read).collect(), next: page.next })
     }
 
-    /// Has every entity with state of an earlier [version](Entity::VERSION) store it in the current one, and returns their
-    /// number. Call it once all hosts run this build. After that, [`Entity::migrate`] can forget those versions.
+    /// Has every entity with state of an earlier [version](Durable::VERSION) store it in the current one, and returns their
+    /// number. Call it once all hosts run this build. After that, [`Durable::migrate`] can forget those versions.
     ///
-    /// A build with [`Entity::to_previous_version`] still writes the previous version. It migrates only the states that are older
+    /// A build with [`Durable::to_previous_version`] still writes the previous version. It migrates only the states that are older
     /// than that, and logs a warning, because `migrate` must go on reading the previous version.
     ///
     /// The entities go on taking calls. If this fails or is dropped, it can be called again.
@@ -107,7 +107,7 @@ impl<E: Entity> Entities<E> {
 }
 
 /// The oldest version in which this build stores a state.
-fn oldest_written<E: Entity>() -> u32 {
+fn oldest_written<E: Durable>() -> u32 {
     let is_preparing = E::default().to_previous_version().is_some();
     if is_preparing { E::VERSION.saturating_sub(1) } else { E::VERSION }
 }
@@ -122,7 +122,7 @@ async fn page(client: &mut QueryClient, after: &str, max: u32) -> Result<StatePa
     }
 }
 
-fn about<E: Entity>(key: &str, what: &str) -> String {
+fn about<E: Durable>(key: &str, what: &str) -> String {
     format!("the {} `{}` {what}", E::KIND, key.escape_debug())
 }
 

@@ -8,7 +8,7 @@ use regatta::Runtime;
 use serde::de::DeserializeOwned;
 
 use crate::caller::Entities;
-use crate::entity::{AnyProjection, Emits, Entity, Projection};
+use crate::entity::{AnyProjection, Durable, Projection};
 use crate::error::QueryError;
 use crate::outbox::{Checkpoint, Cursor, TableSet, TableSetId};
 use crate::protocol::{Refusal, is_key};
@@ -60,7 +60,7 @@ impl TablesStatus {
     }
 }
 
-impl<E: Emits> Entities<E> {
+impl<E: Durable> Entities<E> {
     /// A reader of a projection of these entities, which waits for at most the [timeout](Self::with_timeout) of a call. `store` must
     /// be that of the hosts.
     pub fn tables<P: Projection<Entity = E>>(&self, store: impl Store) -> Tables<P> {
@@ -135,7 +135,7 @@ impl<P: Projection> Tables<P> {
             .map(drop)
     }
 
-    const KIND: &str = <P::Entity as Entity>::KIND;
+    const KIND: &str = <P::Entity as Durable>::KIND;
 
     /// Waits until the tables are built and meet a condition. `otherwise` goes on a sentence that begins with them.
     async fn until(

@@ -7,21 +7,19 @@ use std::time::Duration;
 
 use super::client::{QueryClient, wrong_answer};
 use crate::caller::Entities;
-use crate::entity::{Entity, StoredState};
+use crate::entity::{Durable, StoredState};
 use crate::error::{QueryError, WaitError};
 use crate::outbox::Cursor;
 use crate::protocol::{Found, Query, Snapshot, State, is_key};
 use crate::time::sleep;
 
-impl<E: Entity> Entities<E> {
-    /// Waits until the committed state of an entity meets a condition, and returns that state. This needs the
-    /// [outbox](crate::EntitiesBuilder::outbox).
-    ///
-    /// [`Client::wait_until`](crate::typed::Client::wait_until) has the guarantees and an example.
-    ///
-    /// # Errors
-    /// [`WaitError`].
-    pub async fn wait_until(&self, key: &str, mut is_met: impl FnMut(&E) -> bool) -> Result<E, WaitError> {
+impl<E: Durable> Entities<E> {
+    /// See [`Client::wait_until`](crate::typed::Client::wait_until).
+    pub(crate) async fn wait_until(
+        &self,
+        key: &str,
+        mut is_met: impl FnMut(&E) -> bool,
+    ) -> Result<E, WaitError> {
         if !is_key(key) {
             return Err(QueryError::BadKey(key.len()).into());
         }
@@ -64,7 +62,7 @@ impl<E: Entity> Entities<E> {
 }
 
 /// The committed state of an entity, and the cursor behind the events that it includes.
-pub(super) async fn snapshot<E: Entity>(
+pub(super) async fn snapshot<E: Durable>(
     client: &mut QueryClient,
     key: &str,
 ) -> Result<(E, Cursor), QueryError> {

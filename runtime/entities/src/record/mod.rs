@@ -41,7 +41,7 @@ pub(crate) type TimerCauses = BTreeMap<String, TraceContext>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TimerNotes {
-    /// `None` without an outbox, and for a timer that release 0.1.3 or an earlier one has written.
+    /// `None` for a timer that was written without an outbox, or by release 0.1.3 or an earlier one.
     pub(crate) id: Option<WorkId>,
     /// Those that have failed.
     pub(crate) attempts: u32,
@@ -52,7 +52,7 @@ pub(crate) struct TimerNotes {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// The [`Entity::VERSION`](crate::Entity::VERSION) of the state. A build may also write the version before its own.
+    /// The [`Durable::VERSION`](crate::typed::Durable::VERSION) of the state. A build may also write the version before its own.
     pub(crate) version: u32,
     /// In CBOR.
     #[serde(with = "serde_bytes")]
@@ -129,7 +129,7 @@ impl Record {
         &mut self,
         timers: Timers,
         cause: impl FnOnce() -> Option<TraceContext>,
-        id: impl Fn(&str) -> Option<WorkId>,
+        id: impl Fn(&str) -> WorkId,
     ) {
         if timers == self.timers {
             return;
@@ -144,9 +144,7 @@ impl Record {
             if let Some(cause) = &cause {
                 self.timer_causes.insert(name.clone(), cause.clone());
             }
-            if let Some(id) = id(name) {
-                self.timer_notes.insert(name.clone(), TimerNotes { id: Some(id), ..TimerNotes::default() });
-            }
+            self.timer_notes.insert(name.clone(), TimerNotes { id: Some(id(name)), ..TimerNotes::default() });
         }
         self.timers = timers;
     }
@@ -254,13 +252,14 @@ mod tests {
         let cause = |span| TraceContext::new(1, span, 1, "");
         let mut record = Record::decode(&[1, 1, 0, 0, 0, 0, 0, 0, 0]).expect("a record");
 
+        let id = |_: &str| WorkId::from_number(1);
         record.set_timers(
             timers(&[("stays", 1), ("moves", 1), ("untraced", 1), ("ends", 1)]),
             || cause(1),
-            |_| None,
+            id,
         );
-        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 1)]), || cause(2), |_| None);
-        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 3)]), || None, |_| None);
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 1)]), || cause(2), id);
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 3)]), || None, id);
 
         let spans: Vec<_> =
             record.timer_causes.iter().map(|(name, cause)| (&**name, cause.span_id())).collect();

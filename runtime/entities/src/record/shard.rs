@@ -34,6 +34,7 @@ pub(crate) struct Owner {
     pub(crate) has_released: bool,
     /// The last epoch that has followed a claim by release 0.1.3 or an earlier one, which note nothing.
     pub(crate) after_unknown: u64,
+    /// Part of the stored format. Only releases up to 0.1.6 read it, or write `false`.
     pub(crate) has_outbox: bool,
     /// Those that it had.
     pub(crate) projections: ProjectionVersions,

@@ -92,7 +92,7 @@ pub trait Store: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The store itself, if it can keep an [outbox](crate::EntitiesBuilder::outbox). By default it cannot.
+    /// The store itself, if it can keep an outbox, which entities need. By default it cannot, and serves only as a roster.
     fn outbox(&self) -> Option<&dyn OutboxStore> {
         None
     }
@@ -239,7 +239,7 @@ impl StoreError {
     }
 
     pub(crate) fn no_outbox() -> Self {
-        Self::new("an outbox needs a store that implements `Store::outbox`").lasting()
+        Self::new("entities need a store that implements `Store::outbox`").lasting()
     }
 
     pub(crate) fn no_sql() -> Self {

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use regatta::Runtime;
-use regatta::server::CodecError;
+use regatta::server::{CodecError, Message};
 
-use super::{Accepts, Address, AnyReply, AnyRequest, Callable, Durable, RequestError, View, Viewable};
-use crate::caller::{Entities, Request, Router, TIMEOUT};
-use crate::entity::Entity;
+use super::test_entity::Neighbours;
+use super::{Accepts, Address, Callable, Context, Durable, RequestError, View, Viewable};
+use crate::caller::{Entities, Router, Sending, TIMEOUT};
+use crate::entity::AnyReply;
 use crate::error::{Cause, EntityError, WaitError};
 use crate::time::FOREVER;
 
@@ -49,7 +50,8 @@ impl Client {
 
     /// Calls an entity. The call waits while the entity moves or its store is away, and takes effect at most once.
     ///
-    /// If the future is dropped, the call may still take effect.
+    /// The key has 1 to 512 bytes. Calls that are under way at the same time have no order. If the future is dropped or the time is
+    /// over, the call may still take effect, unless it still waits in the entity's queue when its owner learns of that.
     ///
     /// # Errors
     /// [`RequestError`]: the entity has rejected the request, or has not answered.
@@ -58,24 +60,25 @@ impl Client {
         to: Address<'_, E>,
         request: R,
     ) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
-        let reply = self.kind::<E>().call(to.key, AnyRequest::new(request)).await?;
-        result_of(reply)?.map_err(RequestError::Rejected)
+        self.answer(to, None, request).await?.map_err(RequestError::Rejected)
     }
 
     /// Does what [`call`](Self::call) does, at most once for an id that the caller chooses. A later call to this entity with the same
     /// id, from any node, gets the first reply or rejection. The id has 1 to 512 bytes, and is remembered for 24 to 48 hours.
     ///
+    /// A call that has had no effect because it failed does not use the id up. A repeat, and any such call to an entity with many ids,
+    /// waits for the entity's previous commit and then reads from the store.
+    ///
     /// # Errors
-    /// [`RequestError`]. Its cause is [`Cause::IdReused`] if the request differs from the first.
+    /// [`RequestError`]. Its cause is [`Cause::IdReused`] if the request differs from the first. The owner compares
+    /// them as its build reads them. The order of a map does not count, but that of a `HashSet` does.
     pub async fn call_once<E: Callable<R>, R>(
         &self,
         to: Address<'_, E>,
         id: impl Into<IdempotencyKey>,
         request: R,
     ) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
-        let IdempotencyKey(Some(id)) = id.into() else { return self.call(to, request).await };
-        let reply = self.kind::<E>().call_once(to.key, &id, AnyRequest::new(request)).await?;
-        result_of(reply)?.map_err(RequestError::Rejected)
+        self.answer(to, id.into().0, request).await?.map_err(RequestError::Rejected)
     }
 
     /// Prepares a call that can be sent again, as the caller does by itself after an unknown outcome. Tests of the host use it to
@@ -86,7 +89,9 @@ impl Client {
         to: Address<'_, E>,
         request: R,
     ) -> Result<Repeatable<E, R>, EntityError> {
-        Ok(Repeatable(self.kind::<E>().request(to.key, &AnyRequest::new(request))?, PhantomData))
+        let entities = self.kind::<E>();
+        let sending = entities.prepare(to.key, None, &E::wrap(request))?;
+        Ok(Repeatable { entities, key: to.key.to_owned(), sending, request: PhantomData })
     }
 
     /// Waits until the committed state of an entity meets a condition, and returns that state. Use it to answer with the result
@@ -126,7 +131,7 @@ impl Client {
     /// All entities of a kind: their [feed](Entities::feed), their [states](Entities::scan), the [tables](Entities::tables) of their
     /// projections, and [erasures](Entities::erase).
     #[must_use]
-    pub fn kind<E: Entity>(&self) -> Entities<E> {
+    pub fn kind<E: Durable>(&self) -> Entities<E> {
         let Kinds { runtime, known } = &*self.kinds;
         // A service has few kinds, so a list is quicker than a map.
         let found =
@@ -139,13 +144,36 @@ impl Client {
         Entities::with_router(router, self.timeout)
     }
 
-    pub(super) async fn view<E: Viewable<R>, R>(
+    async fn answer<E: Accepts<R>, R>(
         &self,
-        of: Address<'_, E>,
+        to: Address<'_, E>,
+        id: Option<String>,
         request: R,
-    ) -> Result<<E as View<R>>::Reply, EntityError> {
-        let reply = self.kind::<E>().call(of.key, AnyRequest::new(request)).await?;
-        result_of(reply).map(E::into_view)
+    ) -> Result<Answered<E, R>, EntityError> {
+        let entities = self.kind::<E>();
+        let mut sending = entities.prepare(to.key, id, &E::wrap(request))?;
+        result_of(entities.send(to.key, &mut sending).await?)
+    }
+}
+
+impl<E: Durable> Context<'_, E> {
+    /// Reads another entity at once. This entity handles nothing else in the meantime.
+    ///
+    /// # Errors
+    /// [`EntityError`]: the other entity has not answered within 10 s, or waits for this one.
+    pub fn view<T: Viewable<R>, R: Message>(
+        &self,
+        of: Address<'_, T>,
+        request: R,
+    ) -> impl Future<Output = Result<<T as View<R>>::Reply, EntityError>> + Send {
+        let neighbours = self.extension::<Neighbours>();
+        let runtime = self.runtime;
+        async move {
+            match neighbours {
+                Some(neighbours) => Ok(neighbours.state::<T>(of.key).view(request)),
+                None => Client::new(runtime).answer(of, None, request).await.map(T::into_view),
+            }
+        }
     }
 }
 
@@ -158,12 +186,17 @@ impl fmt::Debug for Client {
 /// See [`Client::request`].
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Repeatable<E, R>(Request<E>, PhantomData<fn(R)>);
+pub struct Repeatable<E, R> {
+    entities: Entities<E>,
+    key: String,
+    sending: Sending,
+    request: PhantomData<fn(R)>,
+}
 
 impl<E: Callable<R>, R> Repeatable<E, R> {
     /// If the call has taken effect before, this returns the answer that it had then. Cancel safe.
     pub async fn send(&mut self) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
-        result_of(self.0.send().await?)?.map_err(RequestError::Rejected)
+        result_of(self.entities.send(&self.key, &mut self.sending).await?)?.map_err(RequestError::Rejected)
     }
 }
 

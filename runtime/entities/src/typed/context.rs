@@ -1,4 +1,4 @@
-//! What a typed handler can do. The bounds of its methods are what the compiler checks.
+//! What a handler can do. The bounds of its methods are what the compiler checks.
 
 use std::any::Any;
 use std::fmt;
@@ -6,46 +6,77 @@ use std::marker::PhantomData;
 use std::time::{Duration, SystemTime};
 
 use regatta::Runtime;
-use regatta::server::Message;
+use regatta::server::{Codec, Message};
 use regatta::topic::Topic;
+use serde_bytes::ByteBuf;
 
-use super::test_entity::Neighbours;
-use super::{
-    Accepts, Address, AnyRequest, Awaits, CannotReject, Client, Durable, Runs, Schedules, View, Viewable,
-};
-use crate::entity::new_ids;
-use crate::entity::{Effect, EntityContext};
-use crate::error::EntityError;
+use super::{Accepts, Address, Awaits, CannotReject, Durable, Runs, Schedules};
+use crate::entity::new_ids::{self, NewIds};
+use crate::entity::{Effect, Event, Output};
+use crate::outbox::{self, Body};
+use crate::record::{TimerData, Timers};
+use crate::time::unix_us_in;
+
+/// The values that a program has given to all entities of a kind.
+pub(crate) type Extensions = Vec<Box<dyn Any + Send + Sync>>;
 
 /// What a handler of `E` can do. Its messages, effects, events and timers are committed together with its state.
 ///
 /// A method panics if its value cannot be encoded. The handler fails if it adds [too much](crate::EntitiesBuilder::outbox_bytes_max).
 pub struct Context<'a, E> {
-    pub(super) inner: EntityContext<'a>,
+    pub(crate) key: &'a str,
+    pub(crate) runtime: &'a Runtime,
+    pub(crate) extensions: &'a Extensions,
+    pub(crate) sender: Option<outbox::Address<'a>>,
+    /// On a host with shortcuts: the entity's ids, and the number of shards.
+    pub(crate) new_ids: Option<(&'a NewIds, u32)>,
+
+    pub(crate) timers: Timers,
+    pub(crate) timer_data: TimerData,
+    pub(crate) events: Vec<Event>,
+    pub(crate) outputs: Vec<Output>,
+    /// The encoding of the default that `delete` has left. Another default may differ, for example in the order of a hash map.
+    pub(crate) deleted_state: Option<Vec<u8>>,
+    /// Whether only the handler's reply is kept.
+    pub(crate) is_rejected: bool,
     entity: PhantomData<fn() -> E>,
 }
 
 impl<'a, E: Durable> Context<'a, E> {
-    pub(super) const fn new(inner: EntityContext<'a>) -> Self {
-        Self { inner, entity: PhantomData }
+    /// That of an entity without timers.
+    pub(crate) const fn new(key: &'a str, runtime: &'a Runtime, extensions: &'a Extensions) -> Self {
+        Self {
+            key,
+            runtime,
+            extensions,
+            sender: None,
+            new_ids: None,
+            timers: Timers::new(),
+            timer_data: TimerData::new(),
+            events: Vec::new(),
+            outputs: Vec::new(),
+            deleted_state: None,
+            is_rejected: false,
+            entity: PhantomData,
+        }
     }
 
     /// The key of the entity.
     #[must_use]
     pub const fn key(&self) -> &'a str {
-        self.inner.key()
+        self.key
     }
 
     /// The key of the entity whose message or `ask` is being handled, if that is a `T`.
     #[must_use]
     pub fn sender<T: Durable>(&self) -> Option<&'a str> {
-        self.inner.sender().filter(|(kind, _)| *kind == T::KIND).map(|(_, key)| key)
+        self.sender.filter(|sender| sender.kind == T::KIND).map(|sender| sender.key)
     }
 
     /// The wall clock of the node, by which timers fire. Tests and the clock faults of a scenario control it.
     #[must_use]
     pub fn now(&self) -> SystemTime {
-        self.inner.now()
+        SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us())
     }
 
     /// 32 hexadecimal digits that no other call returns, such as for the key of a new entity. They are no secret. A handler that
@@ -55,10 +86,9 @@ impl<'a, E: Durable> Context<'a, E> {
     /// of shards then has the new entity on the same node, where a message reaches it within the sender's commit.
     #[must_use]
     pub fn new_id(&self) -> String {
-        let runtime = self.inner.runtime;
-        match self.inner.new_ids {
-            Some((ids, shards)) => ids.draw(runtime, self.inner.key, shards),
-            None => new_ids::anywhere(runtime),
+        match self.new_ids {
+            Some((ids, shards)) => ids.draw(self.runtime, self.key, shards),
+            None => new_ids::anywhere(self.runtime),
         }
     }
 
@@ -70,7 +100,7 @@ impl<'a, E: Durable> Context<'a, E> {
     where
         T::Error: CannotReject,
     {
-        self.inner.send::<T>(to.key, AnyRequest::new(message));
+        self.post(to, Body::Request { request: encode("a message", &T::wrap(message)), wants_reply: false });
     }
 
     /// Does what [`send`](Self::send) does, and has the answer come to [`OnReply`](super::OnReply). This entity handles other
@@ -116,26 +146,7 @@ impl<'a, E: Durable> Context<'a, E> {
     where
         E: Awaits<T, R>,
     {
-        self.inner.ask::<T>(to.key, AnyRequest::new(request));
-    }
-
-    /// Reads another entity at once. This entity handles nothing else in the meantime.
-    ///
-    /// # Errors
-    /// [`EntityError`]: the other entity has not answered within 10 s, or waits for this one.
-    pub fn view<T: Viewable<R>, R: Message>(
-        &self,
-        of: Address<'_, T>,
-        request: R,
-    ) -> impl Future<Output = Result<<T as View<R>>::Reply, EntityError>> + Send {
-        let neighbours = self.inner.extension::<Neighbours>();
-        let runtime = self.inner.runtime;
-        async move {
-            match neighbours {
-                Some(neighbours) => Ok(neighbours.state::<T>(of.key).view(request)),
-                None => Client::new(runtime).view(of, request).await,
-            }
-        }
+        self.post(to, Body::Request { request: encode("a message", &T::wrap(request)), wants_reply: true });
     }
 
     /// Requests an [`Effect`], which runs after the commit, at least once. Its result comes to [`OnEffect`](super::OnEffect).
@@ -190,21 +201,27 @@ impl<'a, E: Durable> Context<'a, E> {
     where
         E: Runs<F>,
     {
-        self.inner.effect(effect);
+        let request = encode("an effect", &effect);
+        self.outputs.push(Output::Effect { name: F::NAME, request, idempotency_key: None });
     }
 
     /// Does what [`effect`](Self::effect) does, with an [idempotency key](crate::EffectAttempt::idempotency_key) of your own, such as
-    /// the number of an order. The handler fails unless the key has 1 to 512 bytes.
+    /// the number of an order. The handler fails unless the key has 1 to 512 bytes. Two effects with the same key both run.
     pub fn effect_with_key<F: Effect>(&mut self, effect: F, idempotency_key: impl Into<String>)
     where
         E: Runs<F>,
     {
-        self.inner.effect_with_key(effect, idempotency_key);
+        let request = encode("an effect", &effect);
+        self.outputs.push(Output::Effect {
+            name: F::NAME,
+            request,
+            idempotency_key: Some(idempotency_key.into()),
+        });
     }
 
     /// Adds an event to the [feed](crate::Feed) of this kind.
     pub fn emit(&mut self, event: E::Event) {
-        self.inner.emit::<E>(event);
+        self.outputs.push(Output::Event(encode("an event", &event)));
     }
 
     /// Has [`OnTimer`](super::OnTimer) called with this value after `delay`, on whichever node the entity is then.
@@ -243,7 +260,9 @@ impl<'a, E: Durable> Context<'a, E> {
     where
         E: Schedules<T>,
     {
-        self.inner.set_timer_with(<E as Schedules<T>>::NAME, delay, timer);
+        let name = <E as Schedules<T>>::NAME;
+        self.timers.insert(name.to_owned(), unix_us_in(self.runtime, delay));
+        self.timer_data.insert(name.to_owned(), encode("the data of a timer", &timer).into());
     }
 
     /// Cancels the timer of this type. Returns whether it was set.
@@ -251,7 +270,9 @@ impl<'a, E: Durable> Context<'a, E> {
     where
         E: Schedules<T>,
     {
-        self.inner.cancel_timer(<E as Schedules<T>>::NAME)
+        let name = <E as Schedules<T>>::NAME;
+        self.timer_data.remove(name);
+        self.timers.remove(name).is_some()
     }
 
     /// Resets `state` to its default, cancels all timers, and returns the state that the entity had. Write `ctx.delete(self)`.
@@ -259,24 +280,42 @@ impl<'a, E: Durable> Context<'a, E> {
     /// What the handler sets afterwards stays. Its reply, messages, effects and events are still sent. The store keeps the key and
     /// the recent replies for ten minutes more, so that no retry takes effect twice.
     pub fn delete(&mut self, state: &mut E) -> E {
-        self.inner.delete(state)
+        let before = std::mem::take(state);
+        self.deleted_state = Codec::Cbor.encode(state).ok();
+        self.timers.clear();
+        self.timer_data.clear();
+        before
     }
 
     /// Publishes an event to a topic after the commit, at most once. [`emit`](Self::emit) loses none.
+    ///
+    /// The events of an entity keep their order while it stays on its node.
     pub fn publish<T: Message>(&mut self, topic: &Topic<T>, event: &T) {
-        self.inner.publish(topic, event);
+        let encoded =
+            topic.encode(event).unwrap_or_else(|error| panic!("an event cannot be encoded: {error}"));
+        self.events.push((topic.name().clone(), encoded));
     }
 
     /// The value of this type that the [settings](crate::EntitiesBuilder::extension) have, such as a configuration.
     #[must_use]
     pub fn extension<T: Any>(&self) -> Option<&'a T> {
-        self.inner.extension()
+        self.extensions.iter().rev().find_map(|value| value.downcast_ref())
     }
 
     /// The runtime of the node, to call servers. What a handler does through it is not undone, and may happen more than once.
     #[must_use]
     pub const fn runtime(&self) -> &'a Runtime {
-        self.inner.runtime
+        self.runtime
+    }
+
+    /// Removes a timer that is due, and returns its data.
+    pub(crate) fn take_due(&mut self, name: &str) -> Option<ByteBuf> {
+        self.timers.remove(name);
+        self.timer_data.remove(name)
+    }
+
+    fn post<T: Durable>(&mut self, to: Address<'_, T>, body: Body) {
+        self.outputs.push(Output::Message { kind: T::KIND, key: to.key.to_owned(), body });
     }
 }
 
@@ -284,4 +323,8 @@ impl<E: Durable> fmt::Debug for Context<'_, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Context").field(&E::at(self.key())).finish()
     }
+}
+
+fn encode(what: &str, value: &impl Message) -> Vec<u8> {
+    Codec::Cbor.encode(value).unwrap_or_else(|error| panic!("{what} cannot be encoded: {error}"))
 }

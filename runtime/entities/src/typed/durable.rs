@@ -1,13 +1,13 @@
 //! The state of an entity, and its address.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::marker::PhantomData;
 
-use regatta::server::{CodecError, Message};
+use regatta::server::{Codec, CodecError, Message};
 use serde::Serialize;
 
 use super::list::Handlers;
-use crate::entity::StoredState;
 
 /// The state of an entity. It starts as the default, and is stored whenever a handler has changed it.
 ///
@@ -115,7 +115,7 @@ pub trait Durable: Handlers + Message + Default {
 
 /// The kind and the key of an entity, from [`Durable::at`].
 pub struct Address<'a, E> {
-    pub(super) key: &'a str,
+    pub(crate) key: &'a str,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -130,5 +130,46 @@ impl<E> Copy for Address<'_, E> {}
 impl<E: Durable> fmt::Debug for Address<'_, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", E::KIND, self.key.escape_debug())
+    }
+}
+
+/// The state of an entity as an earlier build has stored it: see [`Durable::migrate`].
+#[derive(Debug, Clone, Copy)]
+pub struct StoredState<'a> {
+    pub(crate) version: u32,
+    pub(crate) bytes: &'a [u8],
+}
+
+impl StoredState<'_> {
+    /// The [`Durable::VERSION`] of that build.
+    #[must_use]
+    pub const fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Decodes it.
+    ///
+    /// # Errors
+    /// It is not a `T`, or it has a value in a field that `T` does not know. To drop such a value, give `T` the field, for example
+    /// as [`Discarded`](regatta::server::Discarded).
+    pub fn decode<T: Message>(&self) -> Result<T, CodecError> {
+        Codec::Cbor.decode(self.bytes)
+    }
+
+    /// Decodes or migrates it. An error goes on a sentence that begins with the entity.
+    pub(crate) fn read<E: Durable>(self) -> Result<E, String> {
+        let version = self.version;
+        let state = match version.cmp(&E::VERSION) {
+            Ordering::Greater => {
+                return Err(format!(
+                    "has state of version {version}, and this build reads up to {}; deploy the later build again",
+                    E::VERSION
+                ));
+            }
+            _ if self.bytes.is_empty() => return Ok(E::default()),
+            Ordering::Less => E::migrate(self),
+            Ordering::Equal => self.decode(),
+        };
+        state.map_err(|error| format!("cannot read its state of version {version}: {error}"))
     }
 }

@@ -1,4 +1,4 @@
-//! The requests and replies that an entity had on the level below, which had no names.
+//! Reads the requests, replies and timers that the former trait `Entity` has stored without listed names.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,14 @@ use regatta::server::{Codec, Message};
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
 
-use super::{Accepts, Durable, HasEarlierForm};
+use super::dispatch::unlisted_timer;
+use super::{Accepts, Context, Durable, Failure, HasEarlierForm, StoredTimer};
 
-/// The [`Entity::Call`](crate::Entity::Call) and `Reply` that a [`Durable`] entity had in an earlier build.
+/// Reads what an entity has stored while it implemented the former trait `Entity`, which had one type for all requests.
 ///
-/// With them, it still takes the calls of older nodes, and the messages, replies and request ids that wait in the store. Keep its
-/// `KIND`, its state and its events, and list its timers under the names that they had. Move receivers before their senders, in
-/// three deploys:
-///
-/// 1. Deploy the typed entity with `IS_SENT = true`. Both builds understand each other, and you can roll back.
-/// 2. When no node has the earlier build, deploy `IS_SENT = false`.
-/// 3. When no message in the earlier form waits, and its request ids have expired after two days, delete all that is earlier.
+/// With this trait, it takes the messages, replies, timers and request ids that still wait in the store. Keep its `KIND`, its state
+/// and its events, and list its timers under the names that they had. Delete the implementation when no such work waits, and the
+/// request ids have expired after two days.
 ///
 /// ```
 /// # use regatta_entities::typed::*;
@@ -44,7 +41,6 @@ use super::{Accepts, Durable, HasEarlierForm};
 /// impl Earlier for Room {
 ///     type Call = RoomCall;
 ///     type Reply = Option<u64>;
-///     const IS_SENT: bool = true;
 ///
 ///     fn upgrade(call: RoomCall) -> Upgraded<Self> {
 ///         match call {
@@ -54,14 +50,6 @@ use super::{Accepts, Durable, HasEarlierForm};
 /// }
 ///
 /// impl EarlierForm<Say> for Room {
-///     fn to_call(say: &Say) -> RoomCall {
-///         RoomCall::Say(say.text.clone())
-///     }
-///
-///     fn to_reply(result: Result<u64, Closed>) -> Option<u64> {
-///         result.ok()
-///     }
-///
 ///     fn from_reply(reply: Option<u64>) -> Result<u64, Closed> {
 ///         reply.ok_or(Closed)
 ///     }
@@ -70,9 +58,6 @@ use super::{Accepts, Durable, HasEarlierForm};
 /// ```
 ///
 /// # Limits
-/// - An earlier build does not read the answer to an `ask` that it has made as a `send`. So until step 2, keep such a request a `send`, with
-///   `Never` as its error. From step 2 on, no entity of the level below may `send` a request that can be rejected.
-/// - A timer whose name was computed cannot be listed. Let such timers run out before step 1.
 /// - `Call` must not be able to read a named request. The host refuses a name that is a variant or a field of `Call`, and a `Call` that ignores
 ///   all that it does not know. It cannot see into a map or an `untagged` enum.
 /// - While it has an earlier form, serde reads the entity's requests and replies as it reads an `untagged` enum. They cannot have integers of
@@ -83,26 +68,29 @@ pub trait Earlier: Durable {
     /// The earlier type of all replies.
     type Reply: Message;
 
-    /// Whether this build still sends the earlier form. A request without an [`EarlierForm`] is sent by its name. On an older node, such
-    /// a call fails without an effect, and such a message is tried again.
-    const IS_SENT: bool;
-
     /// The request that an earlier one stands for.
     fn upgrade(call: Self::Call) -> Upgraded<Self>;
+
+    /// Handles a timer whose name cannot be listed, such as a computed name.
+    ///
+    /// # Errors
+    /// The handler is undone, and the timer fires again after a minute. The default always fails.
+    fn on_earlier_timer(
+        &mut self,
+        timer: StoredTimer<'_>,
+        ctx: &mut Context<'_, Self>,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        let _ = ctx;
+        std::future::ready(unlisted_timer(timer))
+    }
 }
 
-/// How the request `R` and its answer were written in the [`Earlier`] form.
+/// How the answer to the request `R` was written in the [`Earlier`] form.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` lists an earlier form of `{R}`, but has no conversions for it",
+    message = "`{Self}` lists an earlier form of `{R}`, but has no conversion for it",
     note = "write `impl EarlierForm<{R}> for {Self}`"
 )]
 pub trait EarlierForm<R>: Earlier + Accepts<R> {
-    /// The request, for an older node.
-    fn to_call(request: &R) -> Self::Call;
-
-    /// The answer, for an older caller.
-    fn to_reply(result: Result<<Self as Accepts<R>>::Reply, Self::Error>) -> <Self as Earlier>::Reply;
-
     /// The answer that an earlier reply stands for.
     ///
     /// # Errors
@@ -135,7 +123,7 @@ pub fn into_request<E: Durable>(upgraded: Upgraded<E>) -> E::Requests {
 }
 
 /// A request that the earlier type has the name of, or that it reads whatever the name.
-pub(super) fn clash_of_forms<E: Durable>() -> Option<&'static str> {
+pub(crate) fn clash_of_forms<E: Durable>() -> Option<&'static str> {
     let mut earlier = Names(&[]);
     let _always_fails = E::EarlierCall::deserialize(&mut earlier);
 

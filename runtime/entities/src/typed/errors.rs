@@ -42,7 +42,7 @@ impl<E> From<E> for Stop<E> {
 ///
 /// The handler is undone. The log, `check` and `entity waiting` show the reason, and stored work is tried again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure(pub(super) String);
+pub struct Failure(String);
 
 impl Failure {
     /// A failure with this reason.

@@ -4,7 +4,8 @@ use std::any::TypeId;
 
 use regatta::server::Message;
 
-use super::{Context, Durable, Failure, Never, View};
+use super::dispatch::unlisted_timer;
+use super::{Context, Durable, Failure, Never, StoredTimer, View};
 use crate::entity::StoredReply;
 use crate::placement::is_kind;
 
@@ -121,7 +122,7 @@ macro_rules! __handlers {
 
                 async fn take_reply(
                     &mut self,
-                    stored: &$crate::StoredReply,
+                    stored: &__private::StoredReply,
                     ctx: &mut __typed::Context<'_, Self>,
                 ) -> __private::Result<(), __typed::Failure> {
                     $($(if let __private::Some(answer) = __private::answer::<Self, $asked, $question>(stored, ctx)? {
@@ -135,14 +136,13 @@ macro_rules! __handlers {
 
                 async fn take_timer(
                     &mut self,
-                    name: &str,
+                    timer: __typed::StoredTimer<'_>,
                     ctx: &mut __typed::Context<'_, Self>,
                 ) -> __private::Result<(), __typed::Failure> {
-                    $($(if name == $timer_name {
-                        let timer = __private::timer(ctx, name)?;
-                        return <Self as __typed::OnTimer<$timer>>::on_timer(self, timer, ctx).await;
+                    $($(if timer.name() == $timer_name {
+                        return <Self as __typed::OnTimer<$timer>>::on_timer(self, timer.decode()?, ctx).await;
                     })*)?
-                    __private::unlisted_timer(name)
+                    self.take_unlisted_timer(timer, ctx).await
                 }
 
                 $crate::__handlers!(@earlier $($($earlier)*)?);
@@ -211,20 +211,12 @@ macro_rules! __handlers {
             __private::into_request(<Self as __typed::Earlier>::upgrade(call))
         }
 
-        fn to_earlier(request: &__Request) -> __private::Option<Self::EarlierCall> {
-            match request {
-                $(__Request::$request(request) if <Self as __typed::Earlier>::IS_SENT => {
-                    __private::Some(<Self as __typed::EarlierForm<$request>>::to_call(request))
-                })+
-                _ => __private::None,
-            }
-        }
-
-        fn reply_to_earlier(reply: __Reply) -> __private::Result<Self::EarlierReply, __Reply> {
-            match reply {
-                $(__Reply::$request(result) => __private::Ok(<Self as __typed::EarlierForm<$request>>::to_reply(result)),)+
-                reply => __private::Err(reply),
-            }
+        async fn take_unlisted_timer(
+            &mut self,
+            timer: __typed::StoredTimer<'_>,
+            ctx: &mut __typed::Context<'_, Self>,
+        ) -> __private::Result<(), __typed::Failure> {
+            <Self as __typed::Earlier>::on_earlier_timer(self, timer, ctx).await
         }
 
         fn reply_from_earlier(name: &str, reply: Self::EarlierReply) -> __private::Option<__Reply> {
@@ -267,19 +259,18 @@ pub trait Handlers: Sized {
 
     fn take_timer(
         &mut self,
-        name: &str,
+        timer: StoredTimer<'_>,
         ctx: &mut Context<'_, Self>,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
     fn from_earlier(call: Self::EarlierCall) -> Self::Requests;
 
-    /// `None` if the request is sent by its name.
-    fn to_earlier(_: &Self::Requests) -> Option<Self::EarlierCall> {
-        None
-    }
-
-    fn reply_to_earlier(reply: Self::Replies) -> Result<Self::EarlierReply, Self::Replies> {
-        Err(reply)
+    fn take_unlisted_timer(
+        &mut self,
+        timer: StoredTimer<'_>,
+        _: &mut Context<'_, Self>,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        std::future::ready(unlisted_timer(timer))
     }
 
     fn reply_from_earlier(_name: &str, _: Self::EarlierReply) -> Option<Self::Replies> {
@@ -351,7 +342,7 @@ pub trait Schedules<T> {
 
 /// The entity lists `R` under `earlier`.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot reply to `{R}` in its earlier form",
+    message = "`{Self}` cannot read the earlier form of the reply to `{R}`",
     note = "write `impl EarlierForm<{R}> for {Self}`, and list `{R}` under `earlier` in its `handlers!`"
 )]
 pub trait HasEarlierForm<R>: Accepts<R> {}

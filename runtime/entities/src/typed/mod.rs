@@ -1,4 +1,4 @@
-//! Entities that the compiler checks: each request has its own handler, reply and error.
+//! Writing, hosting and calling entities. Each request has its own handler, reply and error, which the compiler checks.
 //!
 //! An entity is a [`Durable`] type. It implements one trait for each thing that it takes, and lists them in [`handlers!`]. A
 //! [`Service`] hosts entities, a [`Client`] calls them, and a [`TestEntity`] runs one in a unit test.
@@ -83,24 +83,24 @@
 //!
 //! [`Stop`] says which errors are answers, and which are tried again.
 //!
-//! Each `Durable` type is also an [`Entity`](crate::Entity), the level below. So it has feeds, scans, projections and erasures
-//! through [`Client::kind`]. An entity that was written on that level moves here with [`Earlier`].
+//! Feeds, scans, projections and erasures are reached through [`Client::kind`].
 
-mod adapter;
 mod client;
-mod context;
-mod durable;
-mod earlier;
+pub(crate) mod context;
+mod dispatch;
+pub(crate) mod durable;
+pub(crate) mod earlier;
 mod errors;
+pub(crate) mod forms;
 mod list;
 mod service;
 mod test_entity;
 mod traits;
 mod unlisted;
 
-pub use adapter::{AnyReply, AnyRequest};
 pub use client::{Client, IdempotencyKey};
 pub use context::Context;
+pub use dispatch::StoredTimer;
 pub use durable::{Address, Durable};
 pub use earlier::{Earlier, EarlierForm, Upgraded};
 pub use errors::{AskError, Failure, Never, RequestError, Stop};
@@ -121,8 +121,9 @@ pub mod __private {
 
     pub use serde;
 
-    pub use super::adapter::{answer, check_sender, ended, timer, unlisted_reply, unlisted_timer};
     pub use super::client::Repeatable;
+    pub use super::dispatch::{check_sender, ended};
     pub use super::earlier::into_request;
     pub use super::list::{Handlers, are_names};
+    pub use crate::entity::{StoredReply, answer, unlisted_reply};
 }

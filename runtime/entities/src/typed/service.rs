@@ -5,12 +5,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use regatta::ClusterNode;
-use serde::{Deserialize, Serialize};
 
-use super::{Client, Never};
+use super::{Client, Durable};
 use crate::builder::{AnyKind, EntitiesBuilder};
-use crate::caller::Entities;
-use crate::entity::{AnyEffect, Effect, EffectAttempt, Entity, EntityContext, Projection};
+use crate::entity::{AnyEffect, Effect, EffectAttempt, Projection};
 use crate::error::HostError;
 use crate::host::{Prepared, wait_for_shards};
 use crate::store::{SharedStore, Store};
@@ -58,7 +56,7 @@ pub struct Service {
 type ChangeOfOne = Box<dyn FnOnce(AnyKind) -> AnyKind + Send>;
 
 /// Stands for each kind of a [`Service`] in its [settings](Service::settings).
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct AllKinds;
 
@@ -68,19 +66,19 @@ impl Service {
         Self::default()
     }
 
-    /// Hosts the entities of this type, with an [outbox](EntitiesBuilder::outbox).
-    pub fn entity<E: Entity>(mut self) -> Self {
-        let kind = Entities::<E>::builder().into_any();
+    /// Hosts the entities of this type.
+    pub fn entity<E: Durable>(mut self) -> Self {
         // Two types of one kind both stay, so that `host` names the mistake.
         if !self.kinds.iter().any(|known| known.is_of::<E>()) {
-            self.kinds.push(kind);
+            self.kinds.push(AnyKind::of::<E>());
         }
         self
     }
 
     /// Keeps the tables of a [`Projection`] up to date, and hosts its entities.
-    pub fn projection<P: Projection>(self) -> Self {
-        self.settings_of::<P::Entity>(EntitiesBuilder::projection::<P>)
+    pub fn projection<P: Projection>(mut self) -> Self {
+        self.for_one.push((P::Entity::KIND, Box::new(AnyKind::with_projection::<P>)));
+        self.entity::<P::Entity>()
     }
 
     /// Gives the function that does the effects of type `F`, for each entity that lists them. It replaces one that this method
@@ -113,7 +111,7 @@ impl Service {
     }
 
     /// Changes the settings of one kind, and hosts it. They override those of all kinds.
-    pub fn settings_of<E: Entity>(
+    pub fn settings_of<E: Durable>(
         mut self,
         set: impl FnOnce(EntitiesBuilder<E>) -> EntitiesBuilder<E> + Send + 'static,
     ) -> Self {
@@ -121,7 +119,11 @@ impl Service {
         self.entity::<E>()
     }
 
-    /// Hosts all kinds on this node, as [`EntitiesBuilder::host`] does for one. Give all nodes the same store.
+    /// Hosts all kinds on this node. Give all nodes the same store. Give it to them as their
+    /// [`roster`](regatta::cluster::ClusterNodeBuilder::roster) too, or set [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all.
+    ///
+    /// This opens the store, and waits until the node is [ready](ClusterNode::ready) and can commit. The node then hosts, and keeps
+    /// running, until it leaves or is shut down. If it leaves, it hands its shards over first.
     ///
     /// It takes no shard before the projections of all kinds are built. It returns when each shard has an owner and this node has
     /// opened its own, or at most 10 s after it has begun to take shards. So begin to serve requests after it.
@@ -133,7 +135,14 @@ impl Service {
         self.host_with(node, Some(SharedStore::new(store))).await
     }
 
-    /// Hosts all kinds on this node without a store, such as for sessions.
+    /// Hosts all kinds on this node without a store, such as for sessions. It is like [`host`](Self::host), except for this:
+    ///
+    /// - An entity loses its state when it is unloaded or moves.
+    /// - A call whose outcome is unknown is not retried.
+    /// - A handler fails if it sends a message, sets a timer, requests an effect or emits an event. So does a call with an id.
+    /// - When `entities_max` is reached, a call to a new entity waits, and no idle entity is unloaded to make room.
+    ///
+    /// For kinds with and without a store, host two services on the node.
     ///
     /// # Errors
     /// [`HostError`].
@@ -166,11 +175,7 @@ impl Service {
                 )));
             }
 
-            let kind = kind.changed::<AllKinds>(|it| match store {
-                Some(store) => it.store(store.clone()).outbox(),
-                None => it.in_memory(),
-            });
-            let kind = self.for_all.iter().fold(kind, |kind, set| set(kind));
+            let kind = self.for_all.iter().fold(kind.with_store(store), |kind, set| set(kind));
             let own = self.for_one.extract_if(.., |(of, _)| *of == name);
             let kind = own.fold(kind, |kind, (_, set)| set(kind));
             kind.check()?;
@@ -184,17 +189,5 @@ impl Service {
 impl fmt::Debug for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Service").field(&Vec::from_iter(self.kinds.iter().map(|kind| kind.name))).finish()
-    }
-}
-
-/// Only so that it has a builder.
-#[doc(hidden)]
-impl Entity for AllKinds {
-    const KIND: &'static str = "all-kinds";
-    type Call = Never;
-    type Reply = Never;
-
-    async fn call(&mut self, never: Never, _: &mut EntityContext<'_>) -> Never {
-        never
     }
 }

@@ -11,10 +11,10 @@ use regatta::server::{Codec, Message};
 use regatta::{Clock, Runtime};
 
 use super::{
-    Accepts, Address, Answer, AnyRequest, AskError, Awaits, Callable, Context, Durable, Failure, OnEffect,
-    OnReply, Runs, Schedules, Stop,
+    Accepts, Address, Answer, AskError, Awaits, Callable, Context, Durable, Failure, OnEffect, OnReply, Runs,
+    Schedules, Stop, StoredTimer,
 };
-use crate::entity::{Effect, EffectError, Ending, EntityContext, Extensions, Output};
+use crate::entity::{Effect, EffectError, Extensions, Output};
 use crate::outbox::{self, Body};
 use crate::protocol::is_key;
 use crate::record::{TimerData, Timers};
@@ -83,14 +83,6 @@ struct World {
 pub(super) struct Neighbours(BTreeMap<(&'static str, String), Vec<u8>>);
 
 struct TestClock(AtomicU64);
-
-/// What one handler has left.
-struct Changes {
-    timers: Timers,
-    timer_data: TimerData,
-    outputs: Vec<Output>,
-    is_undone: bool,
-}
 
 impl<E: Durable> TestEntity<E> {
     /// The entity with this key, in its default state.
@@ -227,9 +219,9 @@ impl<E: Durable> TestEntity<E> {
     /// Takes the events that the entity has [emitted](Context::emit), in order.
     pub fn take_events(&mut self) -> Vec<E::Event> {
         let event = |output: &Output| {
-            if let Output::Event { body, .. } = output { Some(decoded(body)) } else { None }
+            if let Output::Event(body) = output { Some(decoded(body)) } else { None }
         };
-        let taken = self.outputs.extract_if(.., |output| matches!(output, Output::Event { .. }));
+        let taken = self.outputs.extract_if(.., |output| matches!(output, Output::Event(_)));
         taken.filter_map(|output| event(&output)).collect()
     }
 
@@ -256,9 +248,10 @@ impl<E: Durable> TestEntity<E> {
             self.world.clock.0.fetch_max(due_us, Ordering::SeqCst);
 
             let fire = async |state: &mut E, ctx: &mut Context<'_, E>| {
-                ctx.inner.due_data = ctx.inner.timer_data.remove(&name);
-                ctx.inner.cancel_timer(&name);
-                state.take_timer(&name, ctx).await
+                let data = ctx.take_due(&name);
+                state
+                    .take_timer(StoredTimer { name: &name, data: data.as_deref().map(Vec::as_slice) }, ctx)
+                    .await
             };
             self.run(None, fire).await?;
         }
@@ -287,27 +280,21 @@ impl<E: Durable> TestEntity<E> {
         handler: impl AsyncFnOnce(&mut E, &mut Context<'_, E>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let World { key, runtime, extensions, .. } = &self.world;
-        let mut ctx = Context::new(EntityContext {
-            timers: Some(self.timers.clone()),
-            timer_data: self.timer_data.clone(),
-            sender,
-            ..EntityContext::new(key, runtime, extensions)
-        });
+        let mut ctx = Context::new(key, runtime, extensions);
+        ctx.timers.clone_from(&self.timers);
+        ctx.timer_data.clone_from(&self.timer_data);
+        ctx.sender = sender;
         let mut state = decoded(&encoded(&self.state));
         let output = handler(&mut state, &mut ctx).await?;
 
-        let changes = Changes::of(ctx.inner)?;
-        if !changes.is_undone {
-            self.commit(&state, changes);
+        if !ctx.is_rejected {
+            check_keys(&ctx.outputs)?;
+            self.outputs.extend(ctx.outputs);
+            self.timers = ctx.timers;
+            self.timer_data = ctx.timer_data;
+            self.state = decoded(&encoded(&state));
         }
         Ok(output)
-    }
-
-    fn commit(&mut self, state: &E, changes: Changes) {
-        self.outputs.extend(changes.outputs);
-        self.state = decoded(&encoded(state));
-        self.timers = changes.timers;
-        self.timer_data = changes.timer_data;
     }
 
     fn oldest<T>(&self, read: impl Fn(&Output) -> Option<T>) -> Option<(usize, T)> {
@@ -318,26 +305,6 @@ impl<E: Durable> TestEntity<E> {
 impl<E: Durable> fmt::Debug for TestEntity<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TestEntity").field(&E::at(&self.world.key)).finish()
-    }
-}
-
-impl Changes {
-    /// Fails where a host would, for a key that is not valid.
-    fn of(ctx: EntityContext<'_>) -> Result<Self, Failure> {
-        let is_undone = matches!(ctx.ending, Ending::Undo);
-        for output in ctx.outputs.iter().filter(|_| !is_undone) {
-            if let Output::Message { key, .. } | Output::Effect { idempotency_key: Some(key), .. } = output
-                && !is_key(key)
-            {
-                return Err(Failure::new(format_args!("it uses a key of {} bytes; use 1 to 512", key.len())));
-            }
-        }
-        Ok(Self {
-            timers: ctx.timers.unwrap_or_default(),
-            timer_data: ctx.timer_data,
-            outputs: ctx.outputs,
-            is_undone,
-        })
     }
 }
 
@@ -353,13 +320,25 @@ impl Clock for TestClock {
     }
 }
 
+/// Fails where a host would, for a key that is not valid.
+fn check_keys(outputs: &[Output]) -> Result<(), Failure> {
+    for output in outputs {
+        if let Output::Message { key, .. } | Output::Effect { idempotency_key: Some(key), .. } = output
+            && !is_key(key)
+        {
+            return Err(Failure::new(format_args!("it uses a key of {} bytes; use 1 to 512", key.len())));
+        }
+    }
+    Ok(())
+}
+
 /// The receiver's key and the request, if the output is such an ask or such a plain message.
 fn message<T: Accepts<R>, R>(output: &Output, is_ask: bool) -> Option<(String, R)> {
     let Output::Message { kind, key, body: Body::Request { request, wants_reply } } = output else {
         return None;
     };
-    let any: AnyRequest<T> = (*kind == T::KIND && *wants_reply == is_ask).then(|| decoded(request))?;
-    Some((key.clone(), any.into_request()?))
+    let request = (*kind == T::KIND && *wants_reply == is_ask).then(|| decoded(request))?;
+    Some((key.clone(), T::unwrap(request)?))
 }
 
 fn effect<F: Effect>(output: &Output) -> Option<F> {

@@ -176,5 +176,5 @@ const GROUP_START: &str = "entities/";
 const GROUP_END: &str = "/stewards";
 /// Bounds the search for hosted kinds. A kind has a few groups, so this covers thousands of kinds.
 const GROUPS_MAX: u32 = 10_000;
-/// Refusals are texts. This is in that of a host whose store lacks the kind.
+/// Part of the protocol, because a refusal carries only a text. This is in that of a host whose store lacks the kind.
 const NO_OUTBOX: &str = "has no outbox in the store";

@@ -19,9 +19,6 @@ use crate::protocol::{Hint, Push};
 use crate::store::{Table, Write};
 
 pub(super) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
-    if !host.tables.exist {
-        return;
-    }
     let mut heads = BTreeMap::new();
     let mut receivers: BTreeMap<&str, Receivers<'_>> = BTreeMap::new();
 
@@ -46,7 +43,7 @@ pub(super) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Grou
                 }
                 (Table::Messages, None) => host.health.outbox_figures.delivered.add(1),
                 (Table::Effects, Some(value)) => {
-                    let of_name = |name| host.outbox.as_ref()?.new_effects.get(name);
+                    let of_name = |name| host.outbox().new_effects.get(name);
                     match StoredEffect::name_of(&write.key).and_then(of_name) {
                         Some(new) if write.is_new => new.add_row(term, &write.key, value),
                         Some(new) => new.add(term.shard, &write.key),

@@ -15,7 +15,7 @@ use super::known_ids::KnownIds;
 use super::live::{Live, Step};
 use super::recording;
 use super::timers::{TIMER_RETRY, wake};
-use crate::entity::Entity;
+use crate::entity::Durable;
 use crate::host::health::findings::Concern;
 use crate::host::health::usage::Usage;
 use crate::host::messages::direct::send_with_early_messages;
@@ -33,7 +33,7 @@ pub(crate) struct Activation(Box<dyn Handler>);
 /// Creates the activation of an entity that is not loaded yet.
 pub(crate) type Activate = fn() -> Activation;
 
-pub(crate) fn activate<E: Entity>() -> Activation {
+pub(crate) fn activate<E: Durable>() -> Activation {
     Activation(Box::new(Activated::<E> { live: None, usage: Usage::default(), call_time: Duration::ZERO }))
 }
 
@@ -81,7 +81,7 @@ struct Activated<E> {
     call_time: Duration,
 }
 
-impl<E: Entity> Handler for Activated<E> {
+impl<E: Durable> Handler for Activated<E> {
     fn handle(
         &mut self,
         Job { mut work, responder, listed, was_queued, mut ticket }: Job,
@@ -179,7 +179,7 @@ fn conclude(
 }
 
 /// What is rare is boxed, which keeps the future of a call small enough for the allocator's fast path.
-async fn step<E: Entity>(
+async fn step<E: Durable>(
     live: &mut Option<Live<E>>,
     entity: &Arc<ActiveEntity>,
     work: Work,
@@ -221,7 +221,7 @@ async fn step<E: Entity>(
         Work::Call(ref attempt) => live.call(entity, attempt).await,
         Work::Wake => Box::pin(wake(live, entity, false)).await.ok_or(Answer::Moving),
         Work::WakeInTurn => Box::pin(wake(live, entity, true)).await.ok_or(Answer::Moving),
-        Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
+        Work::Show => Ok(Step { reply: live.record.encode(), ..Step::default() }),
         Work::Delete => Ok(live.delete(entity)),
         Work::Once(once) => Box::pin(once.call(live, entity)).await,
         Work::Deliver(delivery) => Box::pin(delivery.handle(live, entity, call_time)).await,

@@ -10,7 +10,7 @@ use tracing::Instrument;
 use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Origin, Step};
 use super::recording::{self, Handling};
-use crate::entity::{Entity, StoredReply};
+use crate::entity::{Durable, StoredReply};
 use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
 use crate::host::outbox::state::BACK_OFF_MAX;
@@ -107,7 +107,7 @@ impl Delivery {
     /// Handles the messages, or as many as fit into one slice of time. The reply is the [`Progress`].
     ///
     /// `call_time` is what calls have taken since the last delivery.
-    pub(crate) async fn handle<E: Entity>(
+    pub(crate) async fn handle<E: Durable>(
         self,
         live: &mut Live<E>,
         entity: &Arc<ActiveEntity>,
@@ -179,7 +179,7 @@ impl Delivery {
 }
 
 /// Leaves in the message the interruptions that count after this attempt. `None` if the attempt could not be committed.
-async fn handle_with_care<E: Entity>(
+async fn handle_with_care<E: Durable>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     key: &[u8],
@@ -211,7 +211,7 @@ async fn handle_with_care<E: Entity>(
     noted_attempt(host, interruptions, note, handle(live, entity, sender, message)).await
 }
 
-async fn handle<E: Entity>(
+async fn handle<E: Durable>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     sender: Address<'_>,

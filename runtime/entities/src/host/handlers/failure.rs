@@ -6,6 +6,7 @@ use std::panic::AssertUnwindSafe;
 use futures_util::FutureExt;
 use regatta::always;
 
+use crate::entity::Failure;
 use crate::host::terms::job::ActiveEntity;
 use crate::host::terms::spans;
 use crate::protocol::Answer;
@@ -23,6 +24,12 @@ pub(crate) enum Undone {
 impl From<String> for Undone {
     fn from(reason: String) -> Self {
         Self::Failed(reason)
+    }
+}
+
+impl From<Failure> for Undone {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(format!("has failed: {failure}"))
     }
 }
 

@@ -10,7 +10,7 @@ use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
 use super::recording::{self, Handling};
 use super::versions::{blank_form, is_in, stored_form};
-use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
+use crate::entity::{AnyRequest, Context, Durable, Event, Failure, Output, StoredReply, StoredState};
 use crate::host::health::stuck::watched;
 use crate::host::terms::job::ActiveEntity;
 use crate::outbox::{Address, Body, Mark, StoredEvent};
@@ -60,7 +60,7 @@ impl Step {
     }
 }
 
-impl<E: Entity> Live<E> {
+impl<E: Durable> Live<E> {
     pub(crate) const fn stored(record: Record) -> Self {
         Self { state: None, record, known_ids: None }
     }
@@ -108,7 +108,7 @@ impl<E: Entity> Live<E> {
         Ok(Step { reply, change, events, writes })
     }
 
-    /// Runs [`Entity::call`].
+    /// Runs the handler of a request.
     pub(crate) async fn request(
         &mut self,
         entity: &Arc<ActiveEntity>,
@@ -116,40 +116,29 @@ impl<E: Entity> Live<E> {
         origin: Origin<'_>,
     ) -> Result<Handled, Undone> {
         let host = &entity.term.host;
-        let request = Codec::Cbor
-            .decode(body)
+        let AnyRequest { request, is_earlier } = Codec::Cbor
+            .decode::<AnyRequest<E>>(body)
             .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
             .map_err(|error| format!("cannot read the request: {error}"))?;
         let mut state = self.take_state(entity)?;
         let mut ctx = context(entity, &self.record);
-        if let Origin::Message { sender, wants_reply, .. } = origin {
+        if let Origin::Message { sender, .. } = origin {
             ctx.sender = Some(sender);
-            ctx.is_one_way = !wants_reply;
         }
 
-        let reply = watched(entity, state.call(request, &mut ctx)).await?;
-        ctx.check_ending()?;
-        if matches!(ctx.ending, Ending::Undo) {
+        let is_one_way = matches!(origin, Origin::Message { wants_reply: false, .. });
+        let reply = watched(entity, state.take_request(request, &mut ctx)).await??;
+        if ctx.is_rejected {
+            // Such a `send` is of another build. In the earlier form, its sender knew that it would miss any reply.
+            if is_one_way && !is_earlier {
+                return Err(Failure::new("it rejects a message whose sender waits for no reply").into());
+            }
             // The record still has the state and the timers from before the handler.
             state = self.take_state(entity)?;
             ctx = context(entity, &self.record);
         }
 
-        let reply = match origin {
-            Origin::Message { wants_reply: false, .. } => Ok(Vec::new()),
-            _ => encode_within(entity, "reply", &reply),
-        };
-        let reply = match reply {
-            Ok(reply) => reply,
-            Err(reason) => {
-                // Without a store there is no earlier state to return to, so this one stays.
-                if host.store().is_none() {
-                    self.adopt(entity, state, &mut ctx, None)?;
-                }
-                return Err(reason.into());
-            }
-        };
-
+        let reply = if is_one_way { Vec::new() } else { encode_within(entity, "reply", &reply)? };
         let source = match origin {
             Origin::Caller(source) => {
                 check_room(host, &ctx.outputs)?;
@@ -170,7 +159,7 @@ impl<E: Entity> Live<E> {
         Ok(Handled { reply, ..self.finish(entity, state, &mut ctx, source).await? })
     }
 
-    /// Runs [`Entity::reply`].
+    /// Runs the handler of a reply, or of the result of an effect.
     pub(crate) async fn reply(
         &mut self,
         entity: &Arc<ActiveEntity>,
@@ -181,10 +170,9 @@ impl<E: Entity> Live<E> {
         let mut state = self.take_state(entity)?;
         let mut ctx = context(entity, &self.record);
         ctx.sender = reply.effect().is_none().then_some(sender);
-        watched(entity, state.reply(&reply, &mut ctx)).await?;
+        watched(entity, state.take_reply(&reply, &mut ctx)).await??;
 
-        ctx.check_ending()?;
-        reply.check_read()?;
+        reply.check_readable()?;
         self.finish(entity, state, &mut ctx, Source::Stored(id)).await
     }
 
@@ -215,7 +203,7 @@ impl<E: Entity> Live<E> {
         &mut self,
         entity: &ActiveEntity,
         state: E,
-        ctx: &mut EntityContext<'_>,
+        ctx: &mut Context<'_, E>,
         source: Source<'_>,
     ) -> Result<Handled, Undone> {
         let mut writes = Vec::new();
@@ -223,7 +211,7 @@ impl<E: Entity> Live<E> {
             writes = Box::pin(stage(entity, std::mem::take(&mut ctx.outputs), source)).await?;
         }
 
-        let has_changed = self.adopt(entity, state, ctx, Some(source))?;
+        let has_changed = self.adopt(entity, state, ctx, source)?;
         Ok(Handled { reply: Vec::new(), has_changed, events: std::mem::take(&mut ctx.events), writes })
     }
 
@@ -260,39 +248,35 @@ impl<E: Entity> Live<E> {
         &mut self,
         entity: &ActiveEntity,
         state: E,
-        ctx: &mut EntityContext<'_>,
-        source: Option<Source<'_>>,
+        ctx: &mut Context<'_, E>,
+        source: Source<'_>,
     ) -> Result<bool, String> {
         if ctx.timer_data.iter().any(|(name, data)| self.record.timer_data.get(name) != Some(data)) {
             check_timer_data(&entity.term.host, &ctx.timer_data)?;
         }
 
-        let mut has_changed = false;
-        if let Some(timers) = ctx.timers.take() {
-            let current = encode_within(entity, "state", &state)?;
-            let is_blank = ctx.deleted_state.as_ref() == Some(&current)
-                || self.record.state != current
-                    && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == current);
-            let mut stored = if is_blank { blank_form(&state) } else { stored_form(entity, &state, current) };
+        let current = encode_within(entity, "state", &state)?;
+        let is_blank = ctx.deleted_state.as_ref() == Some(&current)
+            || self.record.state != current
+                && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == current);
+        let mut stored = if is_blank { blank_form(&state) } else { stored_form(entity, &state, current) };
 
-            // A state in the previous version has been read again already.
-            let is_new = !is_in(&self.record, &stored);
-            if is_new && !is_blank && stored.version == E::VERSION {
-                check_readable::<E>(&stored.bytes)?;
-            }
+        // A state in the previous version has been read again already.
+        let is_new = !is_in(&self.record, &stored);
+        if is_new && !is_blank && stored.version == E::VERSION {
+            check_readable::<E>(&stored.bytes)?;
+        }
 
-            has_changed = is_new || self.record.timers != timers || self.record.timer_data != ctx.timer_data;
-            if has_changed {
-                stored.bytes.shrink_to_fit();
-                self.record.state = stored.bytes;
-                self.record.version = stored.version;
-                let host = &entity.term.host;
-                // Only what a timer puts into the outbox needs its id.
-                let source = source.filter(|_| host.outbox.is_some());
-                let id = |name: &str| Some(source?.id(entity).child(ChildType::Timer, name, 0));
-                self.record.set_timers(timers, || host.runtime.trace_context(), id);
-                self.record.timer_data = std::mem::take(&mut ctx.timer_data);
-            }
+        let has_changed =
+            is_new || self.record.timers != ctx.timers || self.record.timer_data != ctx.timer_data;
+        if has_changed {
+            stored.bytes.shrink_to_fit();
+            self.record.state = stored.bytes;
+            self.record.version = stored.version;
+            let id = |name: &str| source.id(entity).child(ChildType::Timer, name, 0);
+            let cause = || entity.term.host.runtime.trace_context();
+            self.record.set_timers(std::mem::take(&mut ctx.timers), cause, id);
+            self.record.timer_data = std::mem::take(&mut ctx.timer_data);
         }
         self.state = Some(state);
         Ok(has_changed)
@@ -300,14 +284,6 @@ impl<E: Entity> Live<E> {
 
     pub(crate) fn change(&mut self, entity: &ActiveEntity) -> Change {
         self.record.change(&entity.key, &entity.term.host.runtime)
-    }
-
-    /// The record of an entity without a store, with its state as it is now.
-    pub(crate) fn show(&mut self) -> Result<Vec<u8>, String> {
-        let state = self.state.as_ref().map(|state| Codec::Cbor.encode(state)).transpose();
-        let state =
-            state.map_err(|error| format!("its state cannot be encoded: {error}"))?.unwrap_or_default();
-        Ok(Record { state, ..Self::new(0).record }.encode())
     }
 
     /// Deletes the record for an operator. That emits no event, so a mark tells the projections.
@@ -333,14 +309,13 @@ impl<E: Entity> Live<E> {
     }
 }
 
-pub(crate) fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityContext<'a> {
+pub(crate) fn context<'a, E: Durable>(entity: &'a ActiveEntity, record: &Record) -> Context<'a, E> {
     let host = &entity.term.host;
-    EntityContext {
-        timers: host.store().map(|_| record.timers.clone()),
-        timer_data: record.timer_data.clone(),
-        new_ids: host.has_shortcuts.then_some((&entity.new_ids, host.layout.shards)),
-        ..EntityContext::new(&entity.key, &host.runtime, &host.settings.extensions)
-    }
+    let mut ctx = Context::new(&entity.key, &host.runtime, &host.settings.extensions);
+    ctx.timers = record.timers.clone();
+    ctx.timer_data = record.timer_data.clone();
+    ctx.new_ids = host.has_shortcuts.then_some((&entity.new_ids, host.layout.shards));
+    ctx
 }
 
 fn encode_within(
@@ -357,7 +332,7 @@ fn encode_within(
 }
 
 /// An entity with such a state would work until it stops, and never again.
-fn check_readable<E: Entity>(state: &[u8]) -> Result<(), String> {
+fn check_readable<E: Durable>(state: &[u8]) -> Result<(), String> {
     let decoded = Codec::Cbor.decode::<E>(state);
     decoded.map(drop).map_err(|error| format!("has left a state that could not be read again: {error}"))
 }

@@ -8,7 +8,7 @@ use super::live::{Live, Origin, Step};
 use super::outputs::Source;
 use super::recording::{self, Handling};
 use super::same_request::is_same_request;
-use crate::entity::Entity;
+use crate::entity::{AnyRequest, Durable};
 use crate::error::Cause;
 use crate::host::health::findings::Concern;
 use crate::host::terms::job::{ActiveEntity, Once, bytes_of};
@@ -18,13 +18,13 @@ use crate::protocol::{Answer, is_key};
 use crate::store::Table;
 
 impl Once {
-    pub(crate) async fn call<E: Entity>(
+    pub(crate) async fn call<E: Durable>(
         self,
         live: &mut Live<E>,
         entity: &Arc<ActiveEntity>,
     ) -> Result<Step, Answer> {
         let host = &entity.term.host;
-        host.check_outbox("calls with an id").map_err(|why| Answer::Failed(failure(entity, &why)))?;
+        host.check_store("calls with an id").map_err(|why| Answer::Failed(failure(entity, &why)))?;
         if !is_key(&self.id) {
             return Err(Answer::Failed(Cause::BadId(self.id.len()).to_string()));
         }
@@ -78,8 +78,8 @@ impl Once {
         Ok(step)
     }
 
-    fn is_repeat_of<E: Entity>(&self, first: &StoredRequest) -> bool {
-        first.request.as_ref().is_some_and(|first| is_same_request::<E::Call>(first, &self.body))
+    fn is_repeat_of<E: Durable>(&self, first: &StoredRequest) -> bool {
+        first.request.as_ref().is_some_and(|first| is_same_request::<AnyRequest<E>>(first, &self.body))
     }
 
     async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {

@@ -53,7 +53,7 @@ pub(crate) async fn stage(
     source: Source<'_>,
 ) -> Result<Vec<Write>, Undone> {
     let host = &entity.term.host;
-    host.check_outbox("messages, effects and events")?;
+    host.check_store("messages, effects and events")?;
     let max = host.settings.outbox_bytes_max();
     let waiting = outputs.iter().filter(|output| waits(output)).count();
 
@@ -82,7 +82,7 @@ pub(crate) async fn stage(
                 let id = ids.next(ChildType::Effect, name);
                 effect(entity, name, id, request, idempotency_key, cause.clone())?
             }
-            Output::Event { kind, body } => event(entity, kind, body)?,
+            Output::Event(body) => event(entity, body)?,
         };
 
         if !is_checked {
@@ -136,7 +136,7 @@ pub(crate) fn check_room(host: &Host, outputs: &[Output]) -> Result<(), Undone> 
 }
 
 pub(crate) fn check_timer_data(host: &Host, data: &TimerData) -> Result<(), String> {
-    host.check_outbox("the data of timers")?;
+    host.check_store("timers")?;
     let max = host.settings.state_bytes_max;
     match data.values().map(|data| data.len()).sum::<usize>() {
         bytes if bytes > max => {
@@ -148,7 +148,7 @@ pub(crate) fn check_timer_data(host: &Host, data: &TimerData) -> Result<(), Stri
 
 /// Whether it counts in the backlog.
 const fn waits(output: &Output) -> bool {
-    !matches!(output, Output::Event { .. })
+    !matches!(output, Output::Event(_))
 }
 
 async fn message(
@@ -188,10 +188,9 @@ async fn receiver(host: &Host, kind: &str) -> Result<(Arc<str>, u32), Undone> {
     let enabled = host.health.note_store(Concern::Reads, host.outbox_store().enabled().await);
     let enabled = enabled.map_err(|error| Undone::Store(error.to_string()))?;
     let Some((_, shards)) = enabled.into_iter().find(|(other, _)| other == kind) else {
-        return Err(format!(
-            "sends to `{kind}`, which has no outbox in its store; host `{kind}` there with `outbox` first"
-        )
-        .into());
+        return Err(
+            format!("sends to `{kind}`, which its store does not have; host `{kind}` there first").into()
+        );
     };
 
     receivers.lock().insert(kind.into(), shards);
@@ -238,11 +237,8 @@ fn effect(
     Ok(entity.term.insertion(Table::Effects, effect.key(name, effect.requested_us), effect.encode()))
 }
 
-fn event(entity: &ActiveEntity, kind: &str, body: Vec<u8>) -> Result<Write, String> {
+fn event(entity: &ActiveEntity, body: Vec<u8>) -> Result<Write, String> {
     let host = &entity.term.host;
-    if kind != host.kind {
-        return Err(format!("emits an event of `{kind}`; write `emit::<Self>`"));
-    }
     if body.len() > EVENT_BYTES_MAX {
         return Err(format!("emits an event of {} bytes, and the limit is {EVENT_BYTES_MAX}", body.len()));
     }

@@ -69,7 +69,7 @@ pub(crate) fn ended(entity: &ActiveEntity, record: &Record, result: Result<&Hand
     note(entity, || match result {
         Ok(Handled { reply, has_changed, events, writes }) => What::Returned(Returned {
             reply: (!reply.is_empty()).then(|| payload(reply)),
-            after: has_changed.then(|| contents(record)),
+            after: (*has_changed && entity.term.host.store().is_some()).then(|| contents(record)),
             outputs: (writes.iter().filter_map(|write| output(entity, write)))
                 .chain(events.iter().map(published))
                 .collect(),

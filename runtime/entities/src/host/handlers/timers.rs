@@ -10,7 +10,7 @@ use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
 use super::recording::{self, Handling};
-use crate::entity::Entity;
+use crate::entity::Durable;
 use crate::host::alarm;
 use crate::host::health::findings::Concern;
 use crate::host::health::stuck::watched;
@@ -21,9 +21,10 @@ use crate::host::terms::spans::{self, Activity};
 use crate::host::terms::term::Term;
 use crate::record::{Interruptions, TimerNotes, WorkId};
 use crate::time::unix_us_in;
+use crate::typed::StoredTimer;
 
 /// Handles the timers that are due, or has the record deleted if it has expired. If nothing is due yet, it sets the alarm.
-pub(crate) async fn wake<E: Entity>(
+pub(crate) async fn wake<E: Durable>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     has_turn: bool,
@@ -106,7 +107,7 @@ fn wait_for_turn(entity: &Arc<ActiveEntity>, interruptions: Interruptions) {
 }
 
 /// Runs one timer, or puts it off. `None` if its attempt could not be committed.
-async fn fire<E: Entity>(
+async fn fire<E: Durable>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     name: &str,
@@ -135,7 +136,7 @@ async fn fire<E: Entity>(
         let due_us = live.record.timers[name].to_be_bytes();
         WorkId::of(&[b"timer", host.kind.as_bytes(), entity.key.as_bytes(), name.as_bytes(), &due_us])
     });
-    notes.id = host.outbox.as_ref().map(|_| id);
+    notes.id = Some(id);
     let result = match care {
         Some(interruptions) => {
             let record = live.record.clone();
@@ -165,7 +166,7 @@ async fn fire<E: Entity>(
     Some(())
 }
 
-async fn handle<E: Entity>(
+async fn handle<E: Durable>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     name: &str,
@@ -177,11 +178,10 @@ async fn handle<E: Entity>(
     let handler = async {
         let mut state = live.take_state(entity)?;
         let mut ctx = context(entity, &live.record);
-        ctx.due_data = ctx.timer_data.remove(name);
-        ctx.cancel_timer(name);
-        watched(entity, state.timer(name, &mut ctx)).await?;
+        let data = ctx.take_due(name);
+        let timer = StoredTimer { name, data: data.as_deref().map(Vec::as_slice) };
+        watched(entity, state.take_timer(timer, &mut ctx)).await??;
 
-        ctx.check_ending()?;
         check_room(host, &ctx.outputs)?;
         live.finish(entity, state, &mut ctx, Source::Stored(id)).await
     };

@@ -5,14 +5,14 @@ use serde::Serialize;
 
 use super::failure::shortened;
 use super::same_state::is_same_state;
-use crate::entity::{Entity, StoredState};
+use crate::entity::{Durable, StoredState};
 use crate::host::health::findings::Concern;
 use crate::host::terms::job::ActiveEntity;
 use crate::protocol::State;
 use crate::record::Record;
 
 /// What is stored of a state that is not the default. `current` is its encoding in the current version.
-pub(super) fn stored_form<E: Entity>(entity: &ActiveEntity, state: &E, current: Vec<u8>) -> State {
+pub(super) fn stored_form<E: Durable>(entity: &ActiveEntity, state: &E, current: Vec<u8>) -> State {
     let host = &entity.term.host;
     if let Some((version, previous)) = previous_version(state) {
         match checked::<E>(version, &previous, &current, host.settings.state_bytes_max) {
@@ -33,7 +33,7 @@ pub(super) fn stored_form<E: Entity>(entity: &ActiveEntity, state: &E, current: 
 }
 
 /// What is stored of the default state. It has no bytes, but a build refuses a later version all the same.
-pub(super) fn blank_form<E: Entity>(default: &E) -> State {
+pub(super) fn blank_form<E: Durable>(default: &E) -> State {
     State { version: previous_version(default).map_or(E::VERSION, |(version, _)| version), bytes: Vec::new() }
 }
 
@@ -42,12 +42,12 @@ pub(super) fn is_in(record: &Record, state: &State) -> bool {
     record.state == state.bytes && (record.version == state.version || state.bytes.is_empty())
 }
 
-fn previous_version<E: Entity>(state: &E) -> Option<(u32, impl Serialize)> {
+fn previous_version<E: Durable>(state: &E) -> Option<(u32, impl Serialize)> {
     E::VERSION.checked_sub(1).zip(state.to_previous_version())
 }
 
 /// Encodes a state in its previous version, unless that loses something. An error goes on "a value that".
-fn checked<E: Entity>(
+fn checked<E: Durable>(
     version: u32,
     previous: &impl Serialize,
     current: &[u8],

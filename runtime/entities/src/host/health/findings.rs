@@ -43,8 +43,6 @@ pub(crate) enum Concern {
     Backlog,
     /// Stored effects have no function.
     Orphans,
-    /// Messages or effects wait, and this host has no outbox.
-    NoOutbox,
     /// Messages or effects wait for a kind that no node hosts.
     Unhosted,
     OverdueMessage,
@@ -89,13 +87,9 @@ impl Concern {
             // Without a key, the store has refused the work of a shard itself.
             Self::Locked if target == kind => format!("entity waiting {kind}"),
             Self::Locked => format!("entity show {target}"),
-            Self::Timer
-            | Self::Message
-            | Self::Backlog
-            | Self::Orphans
-            | Self::NoOutbox
-            | Self::Unhosted
-            | Self::Paused => format!("entity waiting {target}"),
+            Self::Timer | Self::Message | Self::Backlog | Self::Orphans | Self::Unhosted | Self::Paused => {
+                format!("entity waiting {target}")
+            }
             Self::Parked => format!("entity parked {target}"),
             Self::Effect(name) => format!("entity waiting {target} --effect {name}"),
             Self::Projection(_) | Self::ProjectionBehind(_) | Self::OldTables => {

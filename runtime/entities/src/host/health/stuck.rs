@@ -51,8 +51,7 @@ async fn wait_for<T>(entity: &ActiveEntity, handler: Pin<&mut impl Future<Output
     let host = &entity.term.host;
     let _listed = host.health.slow_handlers.list(entity.key.clone(), host.runtime.clock().now());
 
-    // Without a store, there is no state to return to.
-    let Some(limit) = host.settings.handler_timeout.filter(|_| host.store().is_some()) else {
+    let Some(limit) = host.settings.handler_timeout else {
         return Ok(handler.await);
     };
     tokio::select! {

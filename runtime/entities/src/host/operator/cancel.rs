@@ -64,7 +64,7 @@ pub(crate) async fn unpark<'a>(
     );
     let missing = || OperationError::Refused(format!("no {about} is parked"));
     let pair =
-        Pair { receiver: key, sender: address(sender).filter(|_| editor.has_tables()).ok_or_else(missing)? };
+        Pair { receiver: key, sender: address(sender).filter(|_| editor.has_store()).ok_or_else(missing)? };
 
     let _held = editor.hold(key, IfBusy::Fail).await?;
     let mut scan = RowScan::new(kind, Table::Messages, [editor.shard], pair.keys()).of_pairs();

@@ -62,7 +62,7 @@ impl<'a> Editor<'a> {
 
     /// For a kind that no node hosts. If one begins to, its claim ends this one.
     pub(crate) async fn claim(host: &'a Host, kind: StoredKind, shard: u32) -> Edited<Self> {
-        let mut claimed = claim_in_store(host, kind.name, shard, true).await?;
+        let mut claimed = claim_in_store(host, kind.name, shard).await?;
         // The next owner must not take this claim for that of an earlier release.
         if let Some(owner) = &mut claimed.record.notes.owner {
             owner.epoch += 1;
@@ -77,14 +77,13 @@ impl<'a> Editor<'a> {
         Ok(editor)
     }
 
-    /// Whether the kind has the tables of an outbox.
-    pub(crate) const fn has_tables(&self) -> bool {
-        self.host.tables.exist || matches!(self.fence, Fence::Claim { .. })
+    pub(crate) fn has_store(&self) -> bool {
+        self.host.store().is_some()
     }
 
     /// Whether the owner of the shard handles its messages and effects.
     pub(crate) const fn is_handled(&self) -> bool {
-        self.host.outbox.is_some() && matches!(self.fence, Fence::Term(_))
+        matches!(self.fence, Fence::Term(_))
     }
 
     /// Whether an attempt runs for the effect in this row.
@@ -143,7 +142,7 @@ impl<'a> Editor<'a> {
                 Fence::Term(term) => Some(term.edits.write().await),
                 Fence::Claim { .. } => None,
             };
-            if !self.has_tables() {
+            if !self.has_store() {
                 return Ok(0);
             }
             let Some(rows) = scan.next(self.host).await? else { return Ok(count) };
@@ -165,7 +164,7 @@ impl<'a> Editor<'a> {
         holds: impl Fn(&Row) -> bool,
     ) -> Edited<bool> {
         let mut scan = RowScan::new(self.kind.name, table, [self.shard], keys);
-        while self.has_tables()
+        while self.has_store()
             && let Some(rows) = scan.next(self.host).await?
         {
             if rows.iter().any(|(_, row)| holds(row)) {

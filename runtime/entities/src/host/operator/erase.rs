@@ -34,16 +34,10 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     });
 
     let mark = encode(&StoredEvent::of_mark(&Mark::Removed(Some(key.to_owned())), at_us));
-    let add_mark = editor.has_tables().then(|| editor.write(Table::Events, Vec::new(), Some(mark.clone())));
-    editor
-        .commit(Some(Change { key: key.into(), record: None, due_us: None }), Vec::from_iter(add_mark))
-        .await?;
+    let add_mark = editor.write(Table::Events, Vec::new(), Some(mark.clone()));
+    editor.commit(Some(Change { key: key.into(), record: None, due_us: None }), vec![add_mark]).await?;
     recording::erased(host, key);
     host.health.findings.timers_changed(key);
-    if !editor.has_tables() {
-        host.health.outbox_figures.erased.add(1);
-        return Ok(Done { changed, projections: Vec::new() });
-    }
 
     // Effects first, because each can still become a message.
     let delete_effect = |row: &Row| {
@@ -103,7 +97,7 @@ pub(crate) async fn erase_from<'a>(
     editor.edit(Table::Messages, keys, erase).await
 }
 
-/// The ids lie by day, and any days may be left if the host has no outbox.
+/// The ids lie by day, and any days may be left if no node hosts the kind.
 async fn erase_request_ids(editor: &Editor<'_>, key: &str) -> Edited<()> {
     let mut day = 0_u32;
     loop {

@@ -12,7 +12,7 @@ impl Reporter for Host {
     fn report(&self, report: &mut Report) {
         let store_errors = self.settings.store_errors.load(Ordering::Relaxed);
         self.health.figures.report(report, self.kind, self.terms.shards().len(), store_errors);
-        if self.tables.exist {
+        if self.store().is_some() {
             self.health.outbox_figures.report(report, self.kind);
         }
         self.health.findings.report(report, self.node.name());

@@ -169,10 +169,8 @@ impl Host {
             return listing.waiting(&request.after).await;
         }
 
-        if kind.name == self.kind && !self.tables.exist {
-            self.check_outbox("messages")
-                .map_err(|why| OperationError::Refused(format!("`{}` {why}", self.kind)))?;
-        }
+        self.check_store("messages")
+            .map_err(|why| OperationError::Refused(format!("`{}` {why}", self.kind)))?;
         let filter = Filter { work: Some(WorkType::Message), ..Filter::default() };
         Listing { filter, has_payloads: false, ..listing }.parked(&request.after).await
     }

@@ -181,14 +181,6 @@ async fn run(host: &Host, request: &Request) -> Edited<Done> {
 
 async fn editor_for<'a>(host: &'a Host, request: &Request) -> Edited<Editor<'a>> {
     if request.kind == host.kind {
-        if !host.tables.exist && host.stored_kinds().await?.iter().any(|kind| kind.name == host.kind) {
-            let text = format!(
-                "`{}` has got its outbox after node `{}` has started; restart that node",
-                host.kind,
-                host.node.name()
-            );
-            return Err(OperationError::Refused(text));
-        }
         let term = host.terms.of(shard_for(request, host.layout.shards)).filter(|term| term.is_open());
         return Ok(Editor::of_term(host, term.ok_or_else(moving)?));
     }
@@ -212,7 +204,7 @@ async fn for_sent(
     filter: &Filter,
     operation: fn(Filter) -> Operation,
 ) -> Edited<u64> {
-    if !filter.has_type(WorkType::Sent) || !editor.has_tables() {
+    if !filter.has_type(WorkType::Sent) || !editor.has_store() {
         return Ok(0);
     }
     let sender = Address { kind: editor.kind.name, key }.to_string();
@@ -256,6 +248,7 @@ impl Host {
         let found = self.stored_kinds().await?.into_iter().find(|kind| kind.name == name);
         let name = name.escape_debug().to_string();
         found.ok_or_else(|| {
+            // The consoles of released versions look for these words.
             OperationError::Refused(format!("`{name:.64}` has no outbox in the store of `{}`", self.kind))
         })
     }

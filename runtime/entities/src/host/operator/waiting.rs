@@ -139,24 +139,24 @@ impl Listing<'_> {
     }
 
     async fn sections(&self) -> Edited<Vec<Section>> {
+        if self.host.store().is_none() {
+            return Ok(Vec::new());
+        }
+
         let kind = self.kind;
         let kinds = self.host.stored_kinds().await?;
         let shards =
             self.key.map(|key| shard_of(key, kind.shards)).map_or(0..kind.shards, |shard| shard..shard + 1);
         let own = |work, keys| Section { work, kind, shards: shards.clone(), keys };
 
-        let mut sections = Vec::new();
-        let has_tables = kinds.iter().any(|other| other.name == kind.name);
-        if has_tables {
-            sections.push(own(WorkType::Effect, keys_under(&[])));
-            sections.push(own(WorkType::Message, self.key.map_or_else(|| keys_under(&[]), Pair::inbox)));
-        }
-        if self.host.store().and_then(|store| store.outbox()).is_some() {
-            let one = |key: &str| key.as_bytes().to_vec()..key_after(key.as_bytes());
-            sections.push(own(WorkType::Timer, self.key.map_or_else(|| keys_from(key_after(&[])), one)));
-        }
+        let one = |key: &str| key.as_bytes().to_vec()..key_after(key.as_bytes());
+        let mut sections = vec![
+            own(WorkType::Effect, keys_under(&[])),
+            own(WorkType::Message, self.key.map_or_else(|| keys_under(&[]), Pair::inbox)),
+            own(WorkType::Timer, self.key.map_or_else(|| keys_from(key_after(&[])), one)),
+        ];
         // Last, because they may be in any shard of any kind.
-        if has_tables && self.key.is_some() {
+        if self.key.is_some() {
             let sent = |kind: &StoredKind| Section {
                 work: WorkType::Sent,
                 kind: *kind,

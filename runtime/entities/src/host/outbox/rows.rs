@@ -84,7 +84,7 @@ impl Host {
         let enabled = store.enabled().await?;
 
         // A store takes kinds as static texts. Each is leaked once.
-        let mut known = self.tables.kinds.lock();
+        let mut known = self.outbox().kinds.lock();
         let stored = |(name, shards): (String, u32)| {
             let name = known.get(&*name).copied().unwrap_or_else(|| name.leak());
             known.insert(name);

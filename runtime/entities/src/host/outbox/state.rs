@@ -17,19 +17,11 @@ use crate::host::terms::term::Term;
 use crate::protocol::{Hint, is_key};
 use crate::store::Row;
 
-/// The tables of the outbox in the store. A kind keeps them if a later build has no outbox.
-#[derive(Default)]
-pub(crate) struct Tables {
-    /// Whether the kind had them when this host started.
-    pub(crate) exist: bool,
-    /// Tells that it has got them since.
-    pub(crate) added: Notify,
-    /// The names of the kinds that were found to have them.
-    pub(super) kinds: Mutex<BTreeSet<&'static str>>,
-}
-
+/// A host has one if it has a store.
 pub(crate) struct Outbox {
-    /// The kinds that were found to have an outbox in this store, with their numbers of shards.
+    /// The names of all kinds that were found in the store.
+    pub(super) kinds: Mutex<BTreeSet<&'static str>>,
+    /// The kinds to which messages were sent, with their numbers of shards.
     pub(crate) receivers: Mutex<BTreeMap<Arc<str>, u32>>,
     /// The entities that hints have named.
     pub(crate) hinted: Mutex<IndexSet<String>>,
@@ -65,15 +57,10 @@ pub(crate) struct NewEffect {
     pub(crate) row: Row,
 }
 
-impl Tables {
-    pub(crate) fn new(exist: bool) -> Self {
-        Self { exist, ..Self::default() }
-    }
-}
-
 impl Outbox {
     pub(crate) fn new(kind: &str, shards: u32, settings: &OutboxSettings) -> Self {
         Self {
+            kinds: Mutex::default(),
             receivers: Mutex::new([(kind.into(), shards)].into()),
             hinted: Mutex::default(),
             has_hints: Notify::new(),
@@ -123,19 +110,21 @@ impl NewEffects {
 
 impl Host {
     pub(crate) fn outbox(&self) -> &Outbox {
-        self.outbox.as_ref().expect("the caller has checked that there is an outbox")
+        self.outbox.as_ref().expect("the caller has checked that there is a store")
     }
 
     /// The error goes on a sentence that begins with an entity.
-    pub(crate) fn check_outbox(&self, purpose: &str) -> Result<(), String> {
-        match self.outbox {
+    pub(crate) fn check_store(&self, purpose: &str) -> Result<(), String> {
+        match self.store() {
             Some(_) => Ok(()),
-            None => Err(format!("needs an outbox for {purpose}; call `outbox` on its builder")),
+            None => {
+                Err(format!("needs a store for {purpose}; use `Service::host` instead of `host_in_memory`"))
+            }
         }
     }
 
     pub(crate) fn take_hint(&self, hint: Hint) {
-        let Some(outbox) = &self.outbox else { return self.tables.added.notify_one() };
+        let Some(outbox) = &self.outbox else { return };
         let room = HINTED_MAX.saturating_sub(outbox.hinted.lock().len());
         match hint {
             Hint::Heads(heads) => outbox.heads.raise(&heads),

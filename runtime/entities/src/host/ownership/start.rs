@@ -40,8 +40,10 @@ impl Prepared {
         activate: Activate,
         goodbyes: Goodbyes,
     ) -> Result<Self, HostError> {
-        let has_tables = prepare_tables(node, kind, &settings).await?;
-        let host = Arc::new(Host::new(kind, layout, settings, node, has_tables, goodbyes));
+        if let Some(store) = settings.store.as_deref().and_then(|store| store.outbox()) {
+            wait_for_store(node, kind, &settings, || store.enable(kind)).await?;
+        }
+        let host = Arc::new(Host::new(kind, layout, settings, node, goodbyes));
 
         // A node that cannot commit would take shards from hosts that can.
         wait_for_store(node, kind, &host.settings, || Box::pin(probe_all(&host))).await?;
@@ -74,21 +76,6 @@ impl Prepared {
     }
 }
 
-/// Enables the outbox if the settings ask for it. Returns whether the kind has one in the store.
-async fn prepare_tables(
-    node: &ClusterNode,
-    kind: &'static str,
-    settings: &Settings,
-) -> Result<bool, HostError> {
-    let Some(store) = settings.store.as_deref().and_then(|store| store.outbox()) else { return Ok(false) };
-    if !settings.outbox.is_enabled {
-        let enabled = wait_for_store(node, kind, settings, || store.enabled()).await?;
-        return Ok(enabled.iter().any(|(other, _)| other == kind));
-    }
-
-    wait_for_store(node, kind, settings, || store.enable(kind)).await.map(|()| true)
-}
-
 /// Spawns the processes of the outbox, linked to the balancer.
 pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
     let runtime = &host.runtime;
@@ -97,14 +84,12 @@ pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
         link: Some(balancer.pid()),
         ..SpawnOptions::default()
     };
-    if host.store().is_some_and(|store| store.outbox().is_some()) {
-        runtime.spawn_with(helper("janitor"), |_| keep_up(host.clone()));
-    }
-    if host.outbox.is_none() {
+    if host.store().is_none() {
         return;
     }
 
     let (found, swept) = mpsc::channel(inboxes::SHARE);
+    runtime.spawn_with(helper("janitor"), |_| keep_up(host.clone()));
     runtime.spawn_with(helper("courier"), |_| inboxes::run(host.clone(), swept));
     runtime.spawn_with(helper("reader of ids"), |_| id_reads::read_ids(host.clone()));
     runtime.spawn_with(helper("sweep"), |_| sweep::run(host.clone(), found));

@@ -26,7 +26,7 @@ pub(crate) async fn probe(host: &Host) -> Result<(), StoreError> {
 /// The same for a node that is about to host, with the uses that its readers need. What it lacks now, it would lack under load.
 pub(crate) async fn probe_all(host: &Host) -> Result<(), StoreError> {
     probe(host).await?;
-    if host.outbox.is_some() {
+    if host.store().is_some() {
         let nothing = Span::new(Table::Events, 0, Vec::new()..Vec::new(), 1);
         host.read(vec![nothing], 1).await?;
         host.outbox_store().backlog(1).await?;

@@ -82,12 +82,6 @@ async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
     let at = |end: Cursor| Found::Events(EventPage { events: Vec::new(), end });
     Ok(match query {
         Query::Scan { after, max } => Found::States(scan(host, &after, max).await?),
-        _ if host.outbox.is_none() => {
-            return Err(Refusal::Unavailable(format!(
-                "`{}` has no feed; call `outbox` on its builder",
-                host.kind
-            )));
-        }
         Query::Snapshot { key } => Found::Snapshot(snapshot(host, &key).await?),
         Query::Now { key } => at(feed::start(host, key.as_deref()).await?),
         Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),

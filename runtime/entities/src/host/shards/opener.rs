@@ -114,14 +114,11 @@ impl Opener {
             } else {
                 previous.as_ref().map_or(0, |it| it.after_unknown)
             },
-            has_outbox: host.outbox.is_some(),
+            has_outbox: true,
             projections: projections.clone(),
             announced: claimed.announced,
             succession,
         });
-        if previous.as_ref().is_some_and(|previous| previous.has_outbox) {
-            host.tables.added.notify_one();
-        }
 
         let care = claims.care.unwrap_or_else(|| (!is_released).then(|| Care::from_now(host)));
         let term = Arc::new(Term::new(host.clone(), self.channels.clone(), self.shard, claimed, care));
@@ -168,7 +165,7 @@ impl Opener {
         let announced = self.announce().await;
         // The announcement may have outlasted the lease.
         self.host.require_lease()?;
-        let claimed = claim_in_store(&self.host, self.host.kind, self.shard, self.host.tables.exist).await?;
+        let claimed = claim_in_store(&self.host, self.host.kind, self.shard).await?;
         self.host.require_lease().map(|()| Claimed { announced, ..claimed })
     }
 
@@ -200,13 +197,11 @@ pub(crate) async fn claim_in_store(
     host: &Host,
     kind: &'static str,
     shard: u32,
-    has_tables: bool,
 ) -> Result<Claimed, StoreError> {
     let store = host.store().expect("the caller has checked that there is one");
     let epoch = store.claim(kind, shard).await?;
 
-    let read_head = async { if has_tables { host.stored_head(kind, shard).await } else { Ok(0) } };
-    let (record, head) = try_join(host.shard_record(kind, shard), read_head).await?;
+    let (record, head) = try_join(host.shard_record(kind, shard), host.stored_head(kind, shard)).await?;
     Ok(Claimed { epoch, record, head, announced: None })
 }
 

@@ -27,13 +27,8 @@ use crate::host::projections::unused::UnusedSets;
 use crate::store::Table;
 use crate::time::sleep;
 
-/// Works once the kind has an outbox in the store, also if this build has none.
 pub(crate) async fn keep_up(host: Arc<Host>) {
     let host = &*host;
-    if !host.tables.exist {
-        host.tables.added.notified().await;
-    }
-
     let pause = || sleep(&host.runtime, LOOK_EVERY);
     let survey = async {
         let mut survey = Survey::default();
@@ -46,10 +41,6 @@ pub(crate) async fn keep_up(host: Arc<Host>) {
             unused.drop_expired(host).await;
         }
     };
-    if host.outbox.is_none() {
-        return survey.await;
-    }
-
     let expiry = async |table| {
         let mut expiry = Expiry::new(table);
         loop {

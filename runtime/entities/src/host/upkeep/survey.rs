@@ -115,16 +115,6 @@ impl Survey {
         figures.oldest_effect_s.set(seen.oldest_effect.as_ref().map_or(0, |oldest| age(oldest).as_secs()));
         figures.parked_now.set(seen.parked);
 
-        if host.outbox.is_none() {
-            let waits = seen.oldest_message.is_some() || seen.oldest_effect.is_some() || seen.parked > 0;
-            let text = format!(
-                "messages or effects of `{kind}` wait, and this host has no outbox; call `outbox` on its builder, \
-                 or see `entity waiting {kind}` and cancel them"
-            );
-            host.health.findings.set(Concern::NoOutbox, waits.then_some(text));
-            return;
-        }
-
         let overdue = |oldest: &Option<Oldest>, work: &str, remedy: &str| {
             let oldest =
                 oldest.as_ref().filter(|oldest| age(oldest) >= host.settings.outbox.overdue_after)?;

@@ -78,7 +78,7 @@ impl OutboxStore for Postgres {
         Box::pin(async move {
             let max = i64::try_from(max).unwrap_or(i64::MAX);
             let rows = self.reads.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
-            // Every host with an outbox counts regularly, so this needs no task of its own.
+            // Every host counts regularly, so this needs no task of its own.
             self.shared.horizon.look(&self.reads).await;
             Ok(only::<i64>(&rows, 0)?.cast_unsigned())
         })

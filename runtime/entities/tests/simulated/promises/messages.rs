@@ -22,7 +22,7 @@ pub(super) async fn misuse(rig: Rig) {
         (send(&"k".repeat(513), [Do::Read]), "whose key has 513 bytes"),
         (send("b", vec![Do::Read; 40_000]), "more into the outbox than `outbox_bytes_max`"),
         (note("x".repeat(256 << 10)), "emits an event of 262149 bytes"),
-        (Do::SendToCounter, "sends to `counter`, which has no outbox in its store"),
+        (Do::SendToCounter, "sends to `counter`, which its store does not have"),
     ] {
         has_text(&pads.call("a", order).await, reason);
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use regatta::ClusterNode;
 
 use crate::caller::call_with_json;
-use crate::entity::{AnyEffect, AnyProjection, Durable, Projection};
+use crate::entity::{AnyEffect, AnyProjection, Durable, Projection, clash_of_forms};
 use crate::error::HostError;
 use crate::host::{self, Activate, Goodbyes, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
@@ -18,7 +18,6 @@ use crate::store::counted::Counted;
 use crate::store::roster::admit_host;
 use crate::store::{SharedStore, StoreError};
 use crate::time::FOREVER;
-use crate::typed::earlier::clash_of_forms;
 
 /// The settings with which a node hosts entities of type `E`. Limits are for this kind, on this node.
 ///

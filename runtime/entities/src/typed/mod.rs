@@ -86,31 +86,20 @@
 //! Feeds, scans, projections and erasures are reached through [`Client::kind`].
 
 mod client;
-pub(crate) mod context;
-mod dispatch;
-pub(crate) mod durable;
-pub(crate) mod earlier;
-mod errors;
-pub(crate) mod forms;
-mod list;
 mod service;
 mod test_entity;
-mod traits;
-mod unlisted;
 
 pub use client::{Client, IdempotencyKey};
-pub use context::Context;
-pub use dispatch::StoredTimer;
-pub use durable::{Address, Durable};
-pub use earlier::{Earlier, EarlierForm, Upgraded};
-pub use errors::{AskError, Failure, Never, RequestError, Stop};
-pub use list::{Accepts, Awaits, Callable, CannotReject, HasEarlierForm, Runs, Schedules, Viewable};
 pub use service::{AllKinds, Service};
 pub use test_entity::TestEntity;
-pub use traits::{Answer, Handle, OnEffect, OnMessage, OnReply, OnTimer, View};
 
 #[doc(inline)]
 pub use crate::__handlers as handlers;
+pub use crate::entity::{
+    Accepts, Address, Answer, AskError, Awaits, Callable, CannotReject, Context, Durable, Earlier,
+    EarlierForm, Failure, Handle, HasEarlierForm, Never, OnEffect, OnMessage, OnReply, OnTimer, RequestError,
+    Runs, Schedules, Stop, StoredTimer, Upgraded, View, Viewable,
+};
 
 /// What [`handlers!`] expands to. It may change in any release.
 #[doc(hidden)]
@@ -122,8 +111,7 @@ pub mod __private {
     pub use serde;
 
     pub use super::client::Repeatable;
-    pub use super::dispatch::{check_sender, ended};
-    pub use super::earlier::into_request;
-    pub use super::list::{Handlers, are_names};
-    pub use crate::entity::{StoredReply, answer, unlisted_reply};
+    pub use crate::entity::{
+        Handlers, StoredReply, answer, are_names, check_sender, ended, into_request, unlisted_reply,
+    };
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use regatta_entities::Cause;
 use regatta_entities::store::{Simulated, Store};
+use regatta_entities::{Cause, EntitiesBuilder};
 
 use super::world::{
     Do, LONG, SHARDS, SHORT, Tally, Then, alone, builder, counts, gauge, health, host, run, until,
@@ -189,12 +189,10 @@ fn calls_wait_at_the_limit_of_bytes_and_go_on_when_a_stuck_entity_is_killed() {
 }
 
 #[test]
-fn a_stuck_handler_is_reported_until_it_ends_and_without_a_store_no_limit_ends_it() {
+fn a_stuck_handler_is_reported_until_it_ends() {
     run(async {
         let node = alone();
-        let builder =
-            Hosting::<Tally>::in_memory().shards(1).set(|it| it.handler_timeout(Duration::from_millis(1)));
-        let tallies = host(builder, &node).await;
+        let tallies = host(Hosting::<Tally>::in_memory().shards(1), &node).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
         tallies.with_timeout(SHORT).call("k", Do::Hang(String::new())).await.expect_err("it hangs");
 
@@ -269,17 +267,21 @@ fn the_calls_that_wait_for_a_stuck_entity_leave_room_for_all_others() {
 }
 
 #[test]
-fn without_a_store_a_reply_that_is_too_large_leaves_the_state() {
+fn without_a_store_a_handler_that_fails_is_undone_too() {
     run(async {
-        let tallies = host(
-            Hosting::<Tally>::in_memory().shards(1).set(|it| it.state_bytes_max(9)).extension(100_u64),
-            &alone(),
-        )
-        .await;
-        assert_eq!(tallies.call("k", Do::Read).await, Ok(0), "this reply just fits");
-        assert!(
-            tallies.call("k", Do::AddExtension).await.expect_err("100 takes two bytes").may_have_happened()
-        );
-        tallies.call("k", Do::Read).await.expect_err("it is still 100");
+        let limits =
+            |it: EntitiesBuilder<Tally>| it.state_bytes_max(100).handler_timeout(Duration::from_millis(50));
+        let tallies = host(Hosting::in_memory().shards(1).set(limits), &alone()).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+
+        for (request, reason) in [
+            (Do::AddAndPanic, "out of ink"),
+            (Do::AddAndGrow(100), "`state_bytes_max` is 100"),
+            (Do::Hang(String::new()), "`handler_timeout`"),
+        ] {
+            let error = tallies.call("k", request).await.expect_err("it fails");
+            assert!(error.to_string().contains(reason) && !error.may_have_happened(), "{error}");
+            assert_eq!(tallies.call("k", Do::Read).await, Ok(1));
+        }
     });
 }

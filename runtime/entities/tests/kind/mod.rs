@@ -13,7 +13,7 @@ use regatta_entities::store::{SharedStore, Store};
 use regatta_entities::typed::__private::Repeatable;
 use regatta_entities::typed::{Accepts, Callable, Client, Durable, Never, RequestError, Service};
 use regatta_entities::{
-    Effect, EffectAttempt, Entities, EntitiesBuilder, EntityError, HostError, Projection,
+    Effect, EffectAttempt, Entities, EntitiesBuilder, EntityError, HostError, Projection, WaitError,
 };
 
 /// A service of one kind, and its store.
@@ -110,6 +110,10 @@ impl<E: Durable> Kind<E> {
         E: Callable<R, Error = Never>,
     {
         self.client.call_once(E::at(key), id, request).await.map_err(failure)
+    }
+
+    pub(crate) async fn wait_until(&self, key: &str, is_met: impl FnMut(&E) -> bool) -> Result<E, WaitError> {
+        self.client.wait_until(E::at(key), is_met).await
     }
 
     pub(crate) fn request<R>(&self, key: &str, request: R) -> Request<E, R>

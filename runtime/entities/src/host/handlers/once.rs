@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use regatta::server::Codec;
+
 use super::failure::{failure, guarded};
 use super::known_ids::{KnownIds, committed_spans};
 use super::live::{Live, Origin, Step};
@@ -79,7 +81,15 @@ impl Once {
     }
 
     fn is_repeat_of<E: Durable>(&self, first: &StoredRequest) -> bool {
-        first.request.as_ref().is_some_and(|first| is_same_request::<AnyRequest<E>>(first, &self.body))
+        if let Some(first) = &first.request {
+            return is_same_request::<AnyRequest<E>>(first, &self.body);
+        }
+
+        // Release 0.1.3 has stored only the digest, and had no named requests.
+        let earlier = Codec::Cbor.decode(&self.body).ok().and_then(|request| E::to_earlier(&request));
+        earlier
+            .and_then(|call| Codec::Cbor.encode(&call).ok())
+            .is_some_and(|call| bytes_hash(&call) == first.digest)
     }
 
     async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {

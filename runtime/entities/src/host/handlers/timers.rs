@@ -10,7 +10,7 @@ use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
 use super::recording::{self, Handling};
-use crate::entity::Durable;
+use crate::entity::{Durable, StoredTimer};
 use crate::host::alarm;
 use crate::host::health::findings::Concern;
 use crate::host::health::stuck::watched;
@@ -21,7 +21,6 @@ use crate::host::terms::spans::{self, Activity};
 use crate::host::terms::term::Term;
 use crate::record::{Interruptions, TimerNotes, WorkId};
 use crate::time::unix_us_in;
-use crate::typed::StoredTimer;
 
 /// Handles the timers that are due, or has the record deleted if it has expired. If nothing is due yet, it sets the alarm.
 pub(crate) async fn wake<E: Durable>(

@@ -51,9 +51,8 @@ const REASONS: [&str; 6] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::StoredReply;
+    use crate::entity::{StoredReply, unlisted_reply};
     use crate::outbox::Address;
-    use crate::typed::__private::unlisted_reply;
 
     /// The tests of a host have the other reasons.
     #[test]

@@ -194,7 +194,6 @@ impl Earlier for Depot {
     /// A parcel, or none to read.
     type Call = Option<u64>;
     type Reply = Vec<u64>;
-    const IS_SENT: bool = false;
 
     fn upgrade(parcel: Option<u64>) -> Upgraded<Self> {
         Upgraded::new(Parcel(parcel.expect("no read is stored")))
@@ -204,10 +203,6 @@ impl Earlier for Depot {
 impl EarlierForm<Parcel> for Depot {
     fn to_call(parcel: &Parcel) -> Option<u64> {
         Some(parcel.0)
-    }
-
-    fn to_reply(Ok(reply): Result<Vec<u64>, Never>) -> Vec<u64> {
-        reply
     }
 
     fn from_reply(reply: Vec<u64>) -> Result<Vec<u64>, Never> {
@@ -304,8 +299,6 @@ impl Earlier for Sender {
     /// A parcel, or none to read.
     type Call = Option<u64>;
     type Reply = Counts;
-    /// The release stored only a hash of the request with each id, so a repeat is recognised only if it has the same bytes.
-    const IS_SENT: bool = true;
 
     fn upgrade(parcel: Option<u64>) -> Upgraded<Self> {
         Upgraded::new(Parcel(parcel.expect("no read is stored")))
@@ -315,10 +308,6 @@ impl Earlier for Sender {
 impl EarlierForm<Parcel> for Sender {
     fn to_call(parcel: &Parcel) -> Option<u64> {
         Some(parcel.0)
-    }
-
-    fn to_reply(Ok(reply): Result<Counts, Never>) -> Counts {
-        reply
     }
 
     fn from_reply(reply: Counts) -> Result<Counts, Never> {

@@ -8,8 +8,8 @@ use regatta_entities::HostError;
 use regatta_entities::store::Simulated;
 use regatta_entities::transfer::import;
 use regatta_entities::typed::{
-    Answer, Context, Durable, Earlier, EarlierForm, Failure, Handle, Never, OnReply, OnTimer, RequestError,
-    Service, Stop, Upgraded, View, handlers,
+    Answer, Context, Durable, Earlier, EarlierForm, Failure, Handle, Never, OnReply, RequestError, Service,
+    Stop, StoredTimer, Upgraded, View, handlers,
 };
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +77,6 @@ handlers! {
     Room {
         calls { Say = "say" }
         replies { Room: Say }
-        timers { Close = "close" }
         earlier { Say }
     }
 }
@@ -89,9 +88,6 @@ struct Say {
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Empty;
-
-#[derive(Serialize, Deserialize)]
-struct Close;
 
 impl Handle<Say> for Room {
     type Reply = usize;
@@ -113,13 +109,6 @@ impl OnReply<Self, Say> for Room {
     }
 }
 
-impl OnTimer<Close> for Room {
-    async fn on_timer(&mut self, _: Close, _: &mut Context<'_, Self>) -> Result<(), Failure> {
-        self.lines.push("closed".to_owned());
-        Ok(())
-    }
-}
-
 /// The one request of the earlier build that it has stored. The reply is the number of lines, or `None` for an empty text.
 #[derive(Serialize, Deserialize)]
 enum Call {
@@ -129,20 +118,25 @@ enum Call {
 impl Earlier for Room {
     type Call = Call;
     type Reply = Option<usize>;
-    const IS_SENT: bool = false;
 
     fn upgrade(Call::Say(text): Call) -> Upgraded<Self> {
         Upgraded::new(Say { text })
+    }
+
+    async fn on_earlier_timer(
+        &mut self,
+        timer: StoredTimer<'_>,
+        _: &mut Context<'_, Self>,
+    ) -> Result<(), Failure> {
+        assert_eq!((timer.name(), timer.decode()), ("close", Ok(())));
+        self.lines.push("closed".to_owned());
+        Ok(())
     }
 }
 
 impl EarlierForm<Say> for Room {
     fn to_call(say: &Say) -> Call {
         Call::Say(say.text.clone())
-    }
-
-    fn to_reply(result: Result<usize, Empty>) -> Option<usize> {
-        result.ok()
     }
 
     fn from_reply(reply: Option<usize>) -> Result<usize, Empty> {
@@ -178,7 +172,6 @@ impl View<Look> for Lamp {
 impl Earlier for Lamp {
     type Call = LampCall;
     type Reply = ();
-    const IS_SENT: bool = false;
 
     fn upgrade(_: LampCall) -> Upgraded<Self> {
         Upgraded::new(Look)
@@ -189,8 +182,6 @@ impl EarlierForm<Look> for Lamp {
     fn to_call(_: &Look) -> LampCall {
         LampCall::Look(())
     }
-
-    fn to_reply(_: Result<(), Never>) {}
 
     fn from_reply((): ()) -> Result<(), Never> {
         Ok(())
@@ -207,6 +198,6 @@ impl Durable for Namesake {
 
 handlers! { Namesake {} }
 
-const EXPORT: &str = include_str!("../../released/7fad32bb/room.jsonl");
+const EXPORT: &str = include_str!("../../released/entity-trait/room.jsonl");
 /// Since 1970.
 const WRITTEN_AT: Duration = Duration::from_secs(1_799_406_495);

@@ -55,6 +55,26 @@ fn each_request_has_its_own_reply_and_a_rejection_undoes_all() {
 }
 
 #[test]
+fn without_a_store_a_rejection_is_undone_and_what_needs_a_store_fails() {
+    run(async {
+        let bank = service()
+            .settings(|all| all.extension(Outages::default()))
+            .host_in_memory(&alone())
+            .await
+            .expect("the node hosts");
+
+        let ann = Account::at("ann");
+        assert_eq!(bank.call(ann, Book(-5)).await, Err(RequestError::Rejected(Overdrawn { by: 5 })));
+        let failed = bank.call(ann, Book(5)).await.expect_err("it sends a message");
+        assert!(
+            matches!(&failed, RequestError::NotDone(error) if error.to_string().contains("needs a store")),
+            "{failed:?}"
+        );
+        assert_eq!(show(&bank, "ann").await.cents, 0);
+    });
+}
+
+#[test]
 fn a_rejection_is_an_answer_and_a_failure_is_none() {
     run(async {
         let outages = Outages::default();

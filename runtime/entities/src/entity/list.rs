@@ -5,8 +5,7 @@ use std::any::TypeId;
 use regatta::server::Message;
 
 use super::dispatch::unlisted_timer;
-use super::{Context, Durable, Failure, Never, StoredTimer, View};
-use crate::entity::StoredReply;
+use super::{Context, Durable, Failure, Never, StoredReply, StoredTimer, View};
 use crate::placement::is_kind;
 
 /// Lists all that a [`Durable`](crate::typed::Durable) entity takes. Each section may be left out, and they come in this order:
@@ -211,6 +210,13 @@ macro_rules! __handlers {
             __private::into_request(<Self as __typed::Earlier>::upgrade(call))
         }
 
+        fn to_earlier(request: &__Request) -> __private::Option<Self::EarlierCall> {
+            match request {
+                $(__Request::$request(request) => __private::Some(<Self as __typed::EarlierForm<$request>>::to_call(request)),)+
+                _ => __private::None,
+            }
+        }
+
         async fn take_unlisted_timer(
             &mut self,
             timer: __typed::StoredTimer<'_>,
@@ -228,7 +234,7 @@ macro_rules! __handlers {
     };
 }
 
-/// What [`handlers!`](super::handlers) implements for the entity as a whole.
+/// What [`handlers!`](crate::typed::handlers) implements for the entity as a whole.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no list of its handlers",
     note = "write `handlers! {{ {Self} {{ calls {{ … }} }} }}`"
@@ -265,6 +271,10 @@ pub trait Handlers: Sized {
 
     fn from_earlier(call: Self::EarlierCall) -> Self::Requests;
 
+    fn to_earlier(_: &Self::Requests) -> Option<Self::EarlierCall> {
+        None
+    }
+
     fn take_unlisted_timer(
         &mut self,
         timer: StoredTimer<'_>,
@@ -278,7 +288,7 @@ pub trait Handlers: Sized {
     }
 }
 
-/// The entity lists `R` as a view, a call, an ask or a message. [`handlers!`](super::handlers) implements this.
+/// The entity lists `R` as a view, a call, an ask or a message. [`handlers!`](crate::typed::handlers) implements this.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not take `{R}`",
     note = "list `{R}` in the `handlers!` of `{Self}`, under `views`, `calls`, `asks` or `messages`"
@@ -342,7 +352,7 @@ pub trait Schedules<T> {
 
 /// The entity lists `R` under `earlier`.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot read the earlier form of the reply to `{R}`",
+    message = "`{Self}` has no earlier form of `{R}`",
     note = "write `impl EarlierForm<{R}> for {Self}`, and list `{R}` under `earlier` in its `handlers!`"
 )]
 pub trait HasEarlierForm<R>: Accepts<R> {}

@@ -10,9 +10,8 @@ use regatta::server::{Codec, Message};
 use regatta::topic::Topic;
 use serde_bytes::ByteBuf;
 
-use super::{Accepts, Address, Awaits, CannotReject, Durable, Runs, Schedules};
-use crate::entity::new_ids::{self, NewIds};
-use crate::entity::{Effect, Event, Output};
+use super::new_ids::{self, NewIds};
+use super::{Accepts, Address, Awaits, CannotReject, Durable, Effect, Event, Output, Runs, Schedules};
 use crate::outbox::{self, Body};
 use crate::record::{TimerData, Timers};
 use crate::time::unix_us_in;

@@ -1,4 +1,4 @@
-//! What the code of [`handlers!`](super::handlers) calls around a handler.
+//! What the code of [`handlers!`](crate::typed::handlers) calls around a handler.
 
 use std::any::type_name;
 
@@ -47,7 +47,7 @@ pub fn ended<E, T, X>(ctx: &mut Context<'_, E>, result: Result<T, Stop<X>>) -> R
     }
 }
 
-/// The compiler keeps a [`Client`](super::Client) from making such a request, but not an operator or another build.
+/// The compiler keeps a [`Client`](crate::typed::Client) from making such a request, but not an operator or another build.
 pub fn check_sender<E>(ctx: &Context<'_, E>, name: &str) -> Result<(), Failure> {
     match ctx.sender {
         Some(_) => Ok(()),

@@ -4,10 +4,9 @@ use std::fmt;
 
 use regatta::server::Message;
 
-use super::{Accepts, AskError, Context, Durable, Failure, Stop};
-use crate::entity::{Effect, EffectError};
+use super::{Accepts, AskError, Context, Durable, Effect, EffectError, Failure, Stop};
 
-/// Answers a request that changes nothing. See the [module](super) for an example.
+/// Answers a request that changes nothing. See the [module](crate::typed) for an example.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` lists the view `{R}`, but has no handler for it",
     note = "write `impl View<{R}> for {Self}`"
@@ -20,7 +19,7 @@ pub trait View<R>: Durable {
     fn view(&self, request: R) -> Self::Reply;
 }
 
-/// Handles a request that has a reply. See the [module](super) for an example.
+/// Handles a request that has a reply. See the [module](crate::typed) for an example.
 ///
 /// The entity handles nothing else in the meantime. A handler can run more than once for a request: only its changes to `self`
 /// and what it does through its [`Context`] happen once.

@@ -50,6 +50,10 @@ use super::{Accepts, Context, Durable, Failure, HasEarlierForm, StoredTimer};
 /// }
 ///
 /// impl EarlierForm<Say> for Room {
+///     fn to_call(say: &Say) -> RoomCall {
+///         RoomCall::Say(say.text.clone())
+///     }
+///
 ///     fn from_reply(reply: Option<u64>) -> Result<u64, Closed> {
 ///         reply.ok_or(Closed)
 ///     }
@@ -85,12 +89,15 @@ pub trait Earlier: Durable {
     }
 }
 
-/// How the answer to the request `R` was written in the [`Earlier`] form.
+/// How the request `R` and its answer were written in the [`Earlier`] form.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` lists an earlier form of `{R}`, but has no conversion for it",
+    message = "`{Self}` lists an earlier form of `{R}`, but has no conversions for it",
     note = "write `impl EarlierForm<{R}> for {Self}`"
 )]
 pub trait EarlierForm<R>: Earlier + Accepts<R> {
+    /// The request as it was written. Release 0.1.3 has stored only a digest of that with a request id.
+    fn to_call(request: &R) -> Self::Call;
+
     /// The answer that an earlier reply stands for.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use crate::error::EntityError;
 
 /// Why a handler is undone.
 ///
-/// | The handler | [`call`](super::Client::call) | [`call_once`](super::Client::call_once) | [`ask`](super::Context::ask) |
+/// | The handler | [`call`](crate::typed::Client::call) | [`call_once`](crate::typed::Client::call_once) | [`ask`](super::Context::ask) |
 /// |---|---|---|---|
 /// | rejects the request | the caller gets the error | the same, and so does each repeat | the sender gets the error |
 /// | fails, panics, or passes its `handler_timeout` | [`RequestError::NotDone`] | the same, and the id stays unused | it is tried again, and parked in the end |
@@ -72,7 +72,7 @@ pub enum RequestError<E> {
     /// The call has had no effect.
     #[error(transparent)]
     NotDone(EntityError),
-    /// The call may have taken effect, or may still do so. Only [`call_once`](super::Client::call_once) is safe to repeat.
+    /// The call may have taken effect, or may still do so. Only [`call_once`](crate::typed::Client::call_once) is safe to repeat.
     #[error(transparent)]
     Unknown(EntityError),
 }

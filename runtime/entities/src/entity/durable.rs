@@ -14,7 +14,7 @@ use super::list::Handlers;
 /// The default is not stored, so it must mean the same in every build. A field with `#[serde(skip)]` is a cache: it is reset
 /// whenever the entity is loaded, or a handler is undone.
 ///
-/// A `Durable` type also needs a list of its [`handlers!`](super::handlers). See the [module](super) for an example.
+/// A `Durable` type also needs a list of its [`handlers!`](crate::typed::handlers). See the [module](crate::typed) for an example.
 pub trait Durable: Handlers + Message + Default {
     /// Tells these entities from others, in the cluster and in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
     const KIND: &'static str;

@@ -70,7 +70,7 @@ impl Context {
 
     /// Receives the next entry of the mailbox, in order of arrival.
     ///
-    /// The process yields after [`RECEIVE_BUDGET`](super::RECEIVE_BUDGET) receives that did not have to wait.
+    /// The process yields after 256 receives that did not have to wait.
     ///
     /// # Cancel safety
     /// Dropping the future loses no message. This holds for all receives.

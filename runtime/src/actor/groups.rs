@@ -104,6 +104,7 @@ impl Runtime {
     }
 
     /// The groups that have members and whose names start with `prefix`, in order. It does not read the others.
+    #[doc(hidden)]
     #[must_use]
     pub fn groups_starting_with(&self, prefix: &str) -> Vec<Name> {
         let mut names = Vec::new();

@@ -138,7 +138,6 @@ pub use process::IntoExitReason;
 pub(crate) use process::ProcessHandle;
 pub use receive_marker::ReceiveMarker;
 pub(crate) use received::Received;
-pub use receiver::RECEIVE_BUDGET;
 pub(crate) use remote::{AckFuture, DeliveryMode, HolderFuture, Remote, RequestHead};
 pub(crate) use runtime::Runtime;
 pub use spawn::SpawnOptions;

@@ -297,6 +297,6 @@ fn matches(envelope: &mut Envelope, wanted: &mut impl FnMut(&Received) -> bool) 
 }
 
 /// Receives without waiting after which a process yields to others.
-pub const RECEIVE_BUDGET: u16 = 256;
+pub(super) const RECEIVE_BUDGET: u16 = 256;
 /// Entries that the queue keeps room for while the process waits.
 const QUEUE_KEPT: usize = 1_024;

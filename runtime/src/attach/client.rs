@@ -44,6 +44,7 @@ pub struct Attach {
 
 impl Attach {
     /// Uses a transport of your own.
+    #[doc(hidden)]
     pub fn new(transport: impl Transport + 'static) -> Self {
         Self { transport: Arc::new(transport), payloads: false }
     }

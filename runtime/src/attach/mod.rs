@@ -50,10 +50,10 @@ mod request;
 mod trace;
 mod words;
 
-pub use client::{Answer, Attach, Exchange, Transport};
+pub use client::{Answer, Attach};
 pub use entity::{
-    DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage,
-    OperateEntity, ParkedMessage, ProjectionReport, WaitingWork, WorkFilter, WorkState, WorkType,
+    EntityAction, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage, OperateEntity,
+    ParkedMessage, ProjectionReport, WaitingWork, WorkFilter, WorkState, WorkType,
 };
 pub use error::AttachError;
 pub use local::{Listing, LocalNode, state_dir};
@@ -68,11 +68,19 @@ pub use process::{
     Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessPage, Rank,
     TreePage, TreeRow,
 };
-pub use regatta_proto::wire::query::{Query, QueryAnswer, QueryKind};
 pub use request::{ProcessId, Request, Target, VERSION};
 pub use trace::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
 pub use words::{Dropped, TreeState};
 
 pub use crate::actor::inspect::{
-    Activity, CBOR_PREFIX, MessageKind, ProcessOrder, TraceStage, TraceState, Waiter, deadlocks,
+    Activity, MessageKind, ProcessOrder, TraceStage, TraceState, Waiter, deadlocks,
+};
+
+// For Regatta's own crates, which carry requests, answer those about entities, and show payloads.
+#[doc(hidden)]
+pub use {
+    crate::actor::inspect::CBOR_PREFIX,
+    client::{Exchange, Transport},
+    entity::{DeskAnswer, EntityDesk},
+    regatta_proto::wire::query::{Query, QueryAnswer, QueryKind},
 };

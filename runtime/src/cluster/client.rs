@@ -248,6 +248,7 @@ impl ClusterClient {
     }
 
     /// The name of the member that is connected at this address.
+    #[doc(hidden)]
     #[must_use]
     pub fn member_at(&self, addr: SocketAddr) -> Option<String> {
         let is_there =

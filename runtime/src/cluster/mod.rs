@@ -100,13 +100,13 @@ pub use settings::{SettingsError, StartNodeError};
 pub use spawn::{Factory, RemoteChild, Spawnable};
 pub use state::reporters::{Blocked, Report, Reporter};
 #[doc(hidden)]
-pub use trust::NodeCredentials;
-pub use trust::{
-    ALPN, CertificateError, ClusterSecret, IdentityError, IdentitySummary, ParseIssuerError, PeerCertificate,
-    Role, SecretError, SetIdentityError, TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
-};
+pub use trust::{ALPN, NodeCredentials, TlsConfigs, TlsError, endpoint_config};
 #[cfg(feature = "generate")]
 pub use trust::{
-    BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, DEFAULT_CLUSTER, IssueOptions, IssuedCertificate,
+    CA_VALID_FOR, CaDirectory, CaDirectoryError, DEFAULT_CLUSTER, IssueOptions, IssuedCertificate,
     NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
+};
+pub use trust::{
+    CertificateError, ClusterSecret, IdentityError, IdentitySummary, ParseIssuerError, PeerCertificate, Role,
+    SecretError, SetIdentityError,
 };

@@ -94,6 +94,7 @@ impl Codec {
     ///
     /// # Errors
     /// As [`decode`](Self::decode).
+    #[doc(hidden)]
     pub fn decode_from_json<T: Serialize + DeserializeOwned>(cbor: &[u8]) -> Result<T, CodecError> {
         cbor::decode(cbor, Source::Json).map_err(CodecError::new)
     }

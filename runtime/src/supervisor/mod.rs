@@ -36,9 +36,9 @@ mod strategy;
 mod tests;
 mod tree;
 
-pub use control::{
-    ChildCounts, ChildError, ChildInfo, ChildState, SupervisorError, SupervisorReply, SupervisorRequest,
-};
+pub use control::{ChildCounts, ChildError, ChildInfo, ChildState, SupervisorError};
+#[doc(hidden)]
+pub use control::{SupervisorReply, SupervisorRequest};
 pub(crate) use run::BOUNDED_WAIT;
 pub use run::Supervisor;
 pub use spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};

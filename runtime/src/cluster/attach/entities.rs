@@ -21,9 +21,9 @@ use crate::cluster::state::attach::Asker;
 /// What is left of an answer's frame beside its envelope.
 const ANSWER_BYTES_MAX: usize = 48 << 10;
 
-/// # Plumbing for `regatta-entities`
 impl ClusterNode {
     /// Lets operators work with a kind of entities by key, until the desk is dropped. A node that hosts entities does this.
+    #[doc(hidden)]
     pub fn add_entity_desk(&self, desk: &Arc<impl EntityDesk>) {
         let mut desks = self.core().attach.desks.lock();
         desks.retain(|desk| desk.strong_count() > 0);

@@ -179,6 +179,7 @@ impl ClusterNode {
 
     /// Whether the node has a [roster](crate::cluster::Roster) or [`expect_nodes`](crate::cluster::ClusterNodeBuilder::expect_nodes).
     /// Without both, it refuses confirmed names and unique processes, unless they give a size with [`Quorum::Of`].
+    #[doc(hidden)]
     #[must_use]
     pub fn knows_cluster_size(&self) -> bool {
         self.core().knows_voters(Quorum::Majority)

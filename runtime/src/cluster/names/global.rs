@@ -100,6 +100,7 @@ impl ClusterNode {
 
     /// A digest of all global names and their holders. Two nodes with the same digest see the same names.
     /// Takes constant time.
+    #[doc(hidden)]
     #[must_use]
     pub fn global_names_digest(&self) -> u64 {
         self.core().names.read().digest()

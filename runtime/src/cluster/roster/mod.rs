@@ -50,6 +50,7 @@ impl ClusterNode {
     /// of its [roster](Roster) that host nothing then never make it stand aside. Without a roster, this has no effect.
     ///
     /// `regatta-entities` makes the call for you.
+    #[doc(hidden)]
     pub fn mark_hosting(&self) {
         self.take_duty(Duty::Host);
     }

@@ -32,7 +32,7 @@ pub const SHARED_VALID_FOR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// How long a CA is valid by default. No certificate outlives the CA that signed it.
 pub const CA_VALID_FOR: Duration = Duration::from_secs(3650 * 24 * 60 * 60);
 /// By default, certificates are valid from this long before their issue, for nodes whose clocks are behind.
-pub const BACKDATE: Duration = Duration::from_secs(5 * 60);
+pub(super) const BACKDATE: Duration = Duration::from_secs(5 * 60);
 
 /// A cluster's certificate authority, which issues each node's [`Identity`].
 ///

@@ -26,7 +26,7 @@ use super::signature;
 use super::x509::{AltName, Malformed, Usage, X509, common_name};
 
 /// The SPIFFE trust domain of all clusters. It is never resolved.
-pub const TRUST_DOMAIN: &str = "regatta.internal";
+pub(super) const TRUST_DOMAIN: &str = "regatta.internal";
 
 /// What the holder of a certificate may be in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

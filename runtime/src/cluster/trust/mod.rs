@@ -61,10 +61,10 @@ mod x509;
 
 #[cfg(feature = "generate")]
 pub use authority::{
-    BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
+    CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
 pub(super) use calendar::utc_of_seconds;
-pub use certificate::{CertificateError, PeerCertificate, Role, TRUST_DOMAIN};
+pub use certificate::{CertificateError, PeerCertificate, Role};
 #[cfg(feature = "generate")]
 pub use directory::{CaDirectory, CaDirectoryError, IssuedCertificate, RotationStep};
 pub use error::{IdentityError, SetIdentityError};

@@ -85,11 +85,7 @@ pub(crate) async fn unpark<'a>(
             return editor.edit(Table::Messages, only_first, |_| vec![write.clone()]).await;
         }
         Decision::Drop => drop_messages(editor, only_first, DROPPED, |_| true).await?,
-        // The parked one last: if this fails half way, it still holds back those that are left.
-        Decision::DropAll => {
-            drop_messages(editor, only_first.end.clone()..pair.keys().end, DROPPED, |_| true).await?
-                + drop_messages(editor, only_first, DROPPED, |_| true).await?
-        }
+        Decision::DropAll => drop_messages(editor, pair.keys(), DROPPED, |_| true).await?,
     };
     note_cancelled(editor, key, count);
     Ok(count)
@@ -112,7 +108,14 @@ pub(crate) async fn drop_messages(
             .chain(cancellation(editor, &kinds, row, reason))
             .collect()
     };
-    editor.edit(Table::Messages, keys, drop).await
+
+    // Those that have failed go last: if this ends half way, each still holds back the messages that are left.
+    let has_failed =
+        |row: &Row| !StoredMessage::decode(&row.value).is_ok_and(|message| message.failure.is_none());
+    let behind = editor
+        .edit(Table::Messages, keys.clone(), |row| if has_failed(row) { Vec::new() } else { drop(row) })
+        .await?;
+    Ok(behind + editor.edit(Table::Messages, keys, drop).await?)
 }
 
 /// The message that tells the sender of an `ask` that it gets no reply.

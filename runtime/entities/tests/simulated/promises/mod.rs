@@ -75,6 +75,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "restore" => |rig| Box::pin(effects::restore(rig)),
         "retry" => |rig| Box::pin(waiting::retry(rig)),
         "cancel" => |rig| Box::pin(waiting::cancel(rig)),
+        "interrupted-cancel" => |rig| Box::pin(waiting::interrupted_cancel(rig)),
         "pause" => |rig| Box::pin(waiting::pause(rig)),
         "overdue" => |rig| Box::pin(waiting::overdue(rig)),
         "commands" => |rig| Box::pin(waiting::commands(rig)),

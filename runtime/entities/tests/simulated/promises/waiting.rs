@@ -106,6 +106,27 @@ pub(super) async fn cancel(rig: Rig) {
     same!(rig.store.backlog(9).await, Ok(0), "work that was cancelled leaves no row");
 }
 
+/// So many messages wait behind a parked message that they take several commits, and the store goes away after the first.
+pub(super) async fn interrupted_cancel(rig: Rig) {
+    const BEHIND: u64 = 1_500;
+    let pads = rig.host::<Pad>(|it| it.message_attempts(1)).await;
+    tell(&pads, "sender", send("held", [picky("parked")].into_iter().chain((0..BEHIND).map(note)))).await;
+    sleep(ms(1_000)).await;
+
+    rig.store.set_delay(ms(50));
+    let outage = async {
+        while rig.store.backlog(2 * BEHIND).await == Ok(BEHIND + 1) {}
+        rig.store.set_away(true);
+    };
+    tokio::join!(biased; rig.prompt("entity cancel pad/held --all"), outage);
+    rig.store.set_away(false);
+    sleep(ms(10_000)).await;
+    has_notes(&pads, "held", "", 0).await;
+
+    let left = rig.store.backlog(2 * BEHIND).await;
+    always!(matches!(left, Ok(1..BEHIND)), "the cancellation was interrupted", "{left:?} messages are left");
+}
+
 pub(super) async fn pause(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();

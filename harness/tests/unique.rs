@@ -56,7 +56,7 @@ fn run_seed(seed: u64) -> usize {
     assert!(record.tokens.is_sorted_by(|a, b| a < b), "seed {seed}: {:?}\n{text}", record.tokens);
 
     // A run is invalid if a cut met no packet, which chance brings about.
-    let mut findings = result.findings;
+    let mut findings = result.result.findings;
     findings.retain(|finding| finding.outcome != Outcome::Invalid || finding.what != "fault");
     assert!(findings.is_empty(), "seed {seed}: {findings:#?}\n{text}");
     record.tokens.len()

@@ -48,7 +48,6 @@ mod vocabulary;
 pub use build_command::{BuildCommand, BuildError};
 pub use model::{Capability, Cell, Scenario, World};
 #[doc(hidden)]
-pub use read::PortableFault;
 pub use read::{
     CELLS_MAX, DiscoverError, FILE_BYTES_MAX, Loaded, behaviours, check, discover, load, load_fault,
     load_stored, load_str, read_text, schema,

@@ -211,6 +211,6 @@ impl Work {
 
 /// A report without what its folder needs, if another run can make that again.
 fn slim(mut report: RunReport) -> RunReport {
-    report.artifacts.take_if(|_| report.world == World::Sim);
+    report.result.artifacts.take_if(|_| report.world == World::Sim);
     report
 }

@@ -145,7 +145,7 @@ impl Tally {
         }
         document.virtual_ms += report.virtual_time.unwrap_or_default().as_millis() as u64;
         for (name, held) in
-            report.situations().iter().filter(|(name, _)| !self.left_out.contains(name.as_str()))
+            report.situations.iter().filter(|(name, _)| !self.left_out.contains(name.as_str()))
         {
             add(&mut document.situations, name, u64::from(*held));
         }

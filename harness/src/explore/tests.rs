@@ -429,7 +429,7 @@ fn a_run_mentions_the_panic_of_a_task_that_no_expectation_looks_for() {
         "{:?}",
         passed.notes
     );
-    let failed = run("{ await = 'names.size() == 1', within = '10ms' }").findings;
+    let failed = run("{ await = 'names.size() == 1', within = '10ms' }").result.findings;
     assert!(failed[0].values.as_ref().is_some_and(|values| values.ends_with("a real bug")), "{failed:?}");
 }
 

@@ -27,7 +27,7 @@ impl<'a> NodeEvent<'a> {
                 (node, format!("{name} → {}", owner.as_deref().unwrap_or("none")), false)
             }
             EventKind::Notified { watcher, process, reason, .. } => {
-                let node = artifacts.nodes.get(&watcher.incarnation())?;
+                let node = artifacts.node(watcher.incarnation())?;
                 (node, format!("† {} ({reason})", label(artifacts, *process)), false)
             }
             EventKind::Recorded { node, kind, value, .. }

@@ -160,7 +160,7 @@ impl<W: Write> Trace<'_, W> {
                 EventKind::Received(message) => message.to,
                 _ => return None,
             };
-            self.nodes.get(self.artifacts.nodes.get(&process.incarnation())?.as_str()).copied()
+            self.nodes.get(self.artifacts.node(process.incarnation())?.as_str()).copied()
         };
 
         let mut slots = Vec::new();

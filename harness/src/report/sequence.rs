@@ -62,8 +62,7 @@ fn columns<'a>(scenario: &'a Scenario, artifacts: &Artifacts, events: &[Event]) 
         match &event.kind {
             EventKind::Sent(message) | EventKind::Received(message) => {
                 let pids = [message.from.incarnation(), message.to.incarnation()];
-                concerned
-                    .extend(pids.iter().filter_map(|node| artifacts.nodes.get(node)).map(String::as_str));
+                concerned.extend(pids.iter().filter_map(|node| artifacts.node(*node)).map(String::as_str));
             }
             other => concerned.extend(NodeEvent::of(artifacts, other).map(|event| event.node)),
         }
@@ -97,7 +96,7 @@ impl Picture<'_> {
     }
 
     fn column(&self, pid: Pid) -> Option<usize> {
-        self.columns.get(self.artifacts.nodes.get(&pid.incarnation())?.as_str()).copied()
+        self.columns.get(self.artifacts.node(pid.incarnation())?.as_str()).copied()
     }
 
     /// The moments at which something is drawn, each with the most labels that stand in one place.

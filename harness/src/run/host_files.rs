@@ -17,8 +17,8 @@ pub(super) fn explain(report: &mut RunReport) {
         return;
     }
 
-    if in_namespaces && let Some(line) = refused_write(report) {
-        report.notes.push(read_only::explanation(line).into());
+    if in_namespaces && let Some(note) = refused_write(report).map(read_only::explanation) {
+        report.notes.push(note.into());
     }
     if let Some(path) = unseen_path(&report.scenario) {
         report.notes.push(

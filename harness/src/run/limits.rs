@@ -60,7 +60,8 @@ pub(super) fn replace_findings(report: &mut RunReport, limit: Finding, cause: &s
 
 /// The other findings are older than the standstill, so they stay.
 fn judge_standstill(threads: &Threads, report: &mut RunReport) {
-    let Some(found) = report.findings.iter_mut().find(|found| found.subject == Subject::Standstill) else {
+    let Some(found) = report.result.findings.iter_mut().find(|found| found.subject == Subject::Standstill)
+    else {
         return;
     };
     if let Some(limit) = blocking_call(threads, true) {

@@ -70,7 +70,7 @@ impl Job {
                     return second;
                 }
                 if first.digest == second.digest {
-                    first.artifacts = first.artifacts.filter(|_| options.explain || has_doubtful_failure);
+                    first.artifacts.take_if(|_| !options.explain && !has_doubtful_failure);
                 } else if !programs::report_divergence(&mut first, &second) {
                     let message = difference(&first, &second);
                     if self.scenario.has_only_commands() {

@@ -32,7 +32,7 @@ pub(crate) use play::{STANDSTILL_MIN, break_at};
 pub use session::{Breakpoint, Moment, RunOptions};
 pub(crate) use session::{FaultOrigin, FaultRecord, Remark, RemarkKind, StepOutcome};
 pub use single::run;
-pub use verdict::RunReport;
 pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, body_checks, finding_about};
+pub use verdict::{RunReport, RunResult};
 
 pub use regatta_node::instrument::{Situation, declared_situations};

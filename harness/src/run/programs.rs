@@ -65,7 +65,7 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
     if !report.findings.is_empty() && report.findings.iter().all(|found| found.subject == Subject::Limit) {
         report.artifacts.get_or_insert_default();
     }
-    if let Some(artifacts) = &mut report.artifacts {
+    if let Some(artifacts) = &mut report.result.artifacts {
         let calls = programs.tracer().trace();
         let (calls, checksums) = without_secrets(calls, &report.scenario);
         artifacts.checksums_of_calls = checksums;

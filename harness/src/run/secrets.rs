@@ -29,6 +29,7 @@ pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
         return;
     }
 
+    let report = &mut report.result;
     report.findings.iter_mut().for_each(|finding| hide_in_finding(secrets, finding));
     for Remark { kind, text } in report.warnings.iter_mut().chain(&mut report.notes) {
         *text = secrets.hidden_in_sentence(text);

@@ -59,7 +59,6 @@ pub use behaviour::behaviours;
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
 pub use limits::{CELLS_MAX, FILE_BYTES_MAX};
-pub use portable::PortableFault;
 pub use text::{Loaded, check, load, load_fault, load_stored, load_str, read_text};
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use regatta_scenario::document::finding::Subject;
 use super::super::tally::{Origin, Tally, Trial};
 use super::*;
 use crate::run::RemarkKind::{HalfRecovered, Other, ToleratedStep};
+use crate::run::RunResult;
 
 #[test]
 fn a_check_that_no_run_with_faults_has_judged_makes_the_search_invalid() {
@@ -93,7 +94,8 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
         (1, Origin::AddedFaults, &[(Other, "4 missed"), (ToleratedStep, usual), (Other, "by chance")]),
     ] {
         let warnings = warnings.iter().map(|(kind, text)| kind.clone().saying((*text).to_owned())).collect();
-        let result = Ok(RunReport { warnings, ..passed.clone() });
+        let result =
+            Ok(RunReport { result: RunResult { warnings, ..passed.result.clone() }, ..passed.clone() });
         tally.add(Trial { source: 0, seed, origin, twice: false, result });
     }
     tally.close(&sources);

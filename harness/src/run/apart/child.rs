@@ -20,7 +20,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Signal, getpid, getppid, kill_process};
 use tokio::sync::watch;
 
-use super::messages::{Order, Played, Reply};
+use super::messages::{Order, Reply};
 use super::{SOCKET_VARIABLE, ending};
 use crate::run::programs;
 use crate::run::session::{Breakpoint, RunOptions, command};
@@ -104,8 +104,8 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
 
     let for_rescue = socket.try_clone()?;
     // Without a reply, the parent still reports how the process has ended.
-    ending::watch(move |report| _ = send(for_rescue, Reply::Rescued(Played::of(report))))?;
-    send(socket, Reply::Finished(Played::of(play(Arc::new(scenario), &options))))
+    ending::watch(move |report| _ = send(for_rescue, Reply::Rescued(report.result)))?;
+    send(socket, Reply::Finished(play(Arc::new(scenario), &options).result))
 }
 
 fn send(mut socket: UnixStream, reply: Reply) -> io::Result<()> {

@@ -61,7 +61,7 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
 
     let (answer, status) = carry_out(&Order { disks, ..order(options, report) }, options)?;
     match answer.as_deref().map(serde_json::from_str).transpose()? {
-        Some(Reply::Finished(played)) => played.complete(report),
+        Some(Reply::Finished(result)) => report.result = result,
         None if options.is_stopped() => {
             report.add(Outcome::Interrupted, Subject::Interrupted, "it had no result yet".to_owned());
         }
@@ -76,8 +76,8 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
                            call failed; let it panic or return the error instead";
             report.add(Outcome::Unsupported, Subject::World, message.to_owned());
         }
-        Some(Reply::Rescued(played)) => {
-            played.complete(report);
+        Some(Reply::Rescued(result)) => {
+            report.result = result;
             report_end(status, report);
         }
         None => {

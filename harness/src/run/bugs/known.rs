@@ -47,7 +47,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     }
     // Such a run lists all its panics and errors, and one bug can have several.
     let mut seen = BTreeSet::new();
-    report.findings.retain(|it| !it.kind.ends_code() || seen.insert((it.line, Signature::of(it))));
+    report.result.findings.retain(|it| !it.kind.ends_code() || seen.insert((it.line, Signature::of(it))));
 
     let bugs: BTreeSet<String> = report.findings.iter().filter_map(|it| key_of(it, scenario)).collect();
     if bugs.is_empty() {
@@ -58,7 +58,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
         let note = format!("this run has met a known bug, which only `explore` sets aside: {bug} ({reason})");
         let note = Remark::from(note);
         if !report.notes.contains(&note) {
-            report.notes.push(note);
+            report.result.notes.push(note);
         }
     }
 

@@ -56,7 +56,7 @@ impl Faults {
 }
 
 /// One fault that was started.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct FaultRecord {
     /// The fault, with the nodes that the seed chose.
     pub(crate) fault: Fault,

@@ -149,7 +149,7 @@ fn the_evidence_counts_operations_by_client_and_by_fault() {
     );
     assert_eq!(report.warnings.len(), 1);
 
-    let evidence = report.evidence.expect("it has passed");
+    let evidence = report.result.evidence.expect("it has passed");
     assert!(
         matches!(evidence.checks[0].result, CheckResult::Held(Examined::Answers(count)) if count.get() == 64)
     );
@@ -186,7 +186,10 @@ fn with_added_faults_a_check_without_evidence_is_skipped() {
     let steps = "{ id = 'never', await = 'nodes.size() == 3', within = '1s' }";
     let report = warns(&clients(&["refuses = 'read'"], steps, &rest), "step 1 (`await`) has failed");
     assert!(matches!(report.skipped(&report.scenario.expectations[0]), Some((Skip::NoSubject, _))));
-    assert_eq!(report.evidence.expect("it has passed").tolerated_steps[0].id.as_deref(), Some("never"));
+    assert_eq!(
+        report.result.evidence.expect("it has passed").tolerated_steps[0].id.as_deref(),
+        Some("never")
+    );
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn a_run_tells_which_situations_it_reached_and_the_program_which_ones_there_are(
     for world in [World::Sim, World::Inproc] {
         let report = counting_to(3, world);
         assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-        assert_eq!(report.situations(), &BTreeMap::from(evaluated.clone()));
+        assert_eq!(report.situations, BTreeMap::from(evaluated.clone()));
     }
 
     let declared = declared_situations().into_iter().filter(|situation| situation.file == file!());
@@ -82,10 +82,7 @@ fn a_run_tells_which_situations_it_reached_and_the_program_which_ones_there_are(
 fn runs_on_several_threads_do_not_see_each_other() {
     let runs = [6, 0, 6, 0].map(|to| std::thread::spawn(move || counting_to(to, World::Sim)));
     let reports = runs.map(|run| run.join().expect("the run ends"));
-    assert_eq!(
-        reports.map(|it| (it.findings.len(), it.situations().len())),
-        [(1, 2), (0, 0), (1, 2), (0, 0)]
-    );
+    assert_eq!(reports.map(|it| (it.findings.len(), it.situations.len())), [(1, 2), (0, 0), (1, 2), (0, 0)]);
 }
 
 #[test]
@@ -102,7 +99,7 @@ fn the_macros_work_in_tasks_and_in_real_time_in_blocking_work() {
 
         let scenario = scenario(&behaviours, "", UNTIL_IT_RECEIVES);
         let report = run(scenario, world, &RunOptions { behaviours, ..RunOptions::default() });
-        Vec::from_iter(report.findings.into_iter().map(|finding| finding.what))
+        Vec::from_iter(report.result.findings.into_iter().map(|finding| finding.what))
     };
 
     assert_eq!(violated(World::Sim), ["always on: in a task"]);

@@ -113,7 +113,8 @@ fn the_seed_chooses_among_the_running_nodes_of_a_group() {
     let options = |seed| RunOptions { seed, explain: true, ..RunOptions::default() };
     let struck = |seed, steps: &[&str]| {
         let report = run_in(World::Sim, steps, SERVERS, &options(seed));
-        let (_, last, _) = report.artifacts.expect("it was asked for").faults.pop().expect("a fault started");
+        let (_, last, _) =
+            report.result.artifacts.expect("it was asked for").faults.pop().expect("a fault started");
         last.fault.kind.about()
     };
 
@@ -363,7 +364,7 @@ fn who_is_killed_is_told_of_by_how_long_it_took_to_be_seen() {
         [UP, "kill = { node = \"n2\" }", "await = \"nodes[0].members.size() == 1\"\nwithin = \"30s\""];
     let report = run_in(World::Sim, &steps, "", &RunOptions::default());
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-    let detection = report.detection;
+    let detection = report.result.detection;
     assert_eq!((detection.detected_ms.len(), detection.mistakes_ms.len()), (1, 0), "{detection:?}");
     assert!((500.0..10_000.0).contains(&detection.detected_ms[0]), "{detection:?}");
 }
@@ -478,7 +479,7 @@ where
     let options = RunOptions { behaviours, ..RunOptions::default() };
     let report = run(Arc::new(cells.swap_remove(0)), World::Sim, &options);
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
-    report.figures.into_iter().next().expect("the load's").1
+    report.result.figures.into_iter().next().expect("the load's").1
 }
 
 #[test]
@@ -685,7 +686,7 @@ fn a_run_that_hangs_names_the_processes_that_wait_for_each_other() {
     waits.sort_unstable();
     assert_eq!(waits, expected, "{:#?}", report.waits);
     assert!(report.waits.iter().all(|wait| wait.step.is_some_and(|step| step >= 2)), "{:#?}", report.waits);
-    assert!(report.artifacts.expect("it is explained").logs["n2"].contains("calls the first server"));
+    assert!(report.result.artifacts.expect("it is explained").logs["n2"].contains("calls the first server"));
 }
 
 #[test]
@@ -699,7 +700,7 @@ fn a_run_that_passes_reports_abnormal_exits_and_keeps_the_log() {
     assert_eq!((exit.process.as_str(), exit.node.as_str()), ("printer", "n2"));
     // The step `send` is done before the message arrives.
     assert!(exit.reason.contains("no paper on n2") && exit.step == Some(3), "{exit:?}");
-    let artifacts = report.artifacts.expect("it is explained");
+    let artifacts = report.result.artifacts.expect("it is explained");
     assert!(artifacts.logs["n2"].contains("no paper on n2"), "{}", artifacts.logs["n2"]);
 }
 

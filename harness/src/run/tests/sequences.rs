@@ -212,7 +212,7 @@ fn a_value_from_a_file_stays_one_value_in_a_path_a_form_and_json() {
     ]"#;
     let (report, seen) =
         run("", "from = 'user1'\nmodel = 'closed'\nmessages = 3", &format!("data = {file:?}\n{requests}"));
-    assert_eq!((report.outcome, seen.len(), report.escapes), (Outcome::Pass, 6, Vec::new()));
+    assert_eq!((report.outcome, seen.len(), report.result.escapes), (Outcome::Pass, 6, Vec::new()));
 
     let name = "é/?&=\"\\{key}";
     let encoded = "%C3%A9%2F%3F%26%3D%22%5C%7Bkey%7D";

@@ -47,7 +47,7 @@ fn a_node_is_stopped_only_when_the_one_before_is_ready() {
 
 #[test]
 fn the_evidence_counts_an_upgrade_as_a_fault() {
-    let faults = simulate(1, "", &[ALL], "").evidence.expect("it has passed").faults;
+    let faults = simulate(1, "", &[ALL], "").result.evidence.expect("it has passed").faults;
     assert!(matches!(&faults[..], [only] if only.name == "upgrade" && only.nodes.len() == 3), "{faults:?}");
 }
 

@@ -30,11 +30,9 @@ pub(crate) struct Artifacts {
     pub(crate) entities: EntityHistory,
     /// The labels of processes.
     pub(crate) labels: BTreeMap<Pid, String>,
-    /// The name of the node for each start of one.
-    #[serde(skip)]
-    pub(crate) nodes: BTreeMap<Incarnation, String>,
+    /// The name of the node for each start of one, by its raw [`Incarnation`].
+    pub(crate) nodes: BTreeMap<u64, String>,
     /// All faults, with what they did.
-    #[serde(skip)]
     pub(crate) faults: Vec<(Key, FaultRecord, Counts)>,
     /// When the first step started.
     pub(crate) first_step: Duration,
@@ -71,6 +69,11 @@ pub(crate) struct Artifacts {
 }
 
 impl Artifacts {
+    /// The name of the node that has had this start.
+    pub(crate) fn node(&self, start: Incarnation) -> Option<&String> {
+        self.nodes.get(&start.raw())
+    }
+
     /// The number of the last step that had started by then, from 1.
     pub(crate) fn step_at(&self, at: Duration) -> Option<usize> {
         step_at(&self.steps, at)
@@ -109,7 +112,7 @@ impl Artifacts {
             has_entities: shared.instruments.has_entities.load(Relaxed),
             entities: shared.recorder.entities.history(),
             labels: shared.registry.labels(),
-            nodes: session.starts(),
+            nodes: session.starts().into_iter().map(|(start, name)| (start.raw(), name)).collect(),
             faults: faults.records().into_iter().map(with_counts).collect(),
             first_step: points.first_step().unwrap_or_default(),
             steps: session.results.lock().step_starts.clone(),

@@ -19,6 +19,7 @@ mod reach;
 mod recovery;
 mod report;
 mod restarts;
+mod result;
 mod skipped;
 mod strikes;
 pub(super) mod timeline;
@@ -37,5 +38,6 @@ pub(crate) use judge::{
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, KnownBugs};
 pub(crate) use restarts::time_to_recover;
+pub use result::RunResult;
 pub(crate) use skipped::{Skip, finding_about};
 pub(crate) use undone::Undone;

@@ -1,27 +1,25 @@
-//! The result of a run.
+//! The report of a run: how it was made, what it has produced, and its verdict.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
+use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::finding::Subject;
-use regatta_scenario::document::{
-    Detection, Figures, Finding, Machine, Outcome, ProcessExit, ProcessWait, Timeline,
-};
+use regatta_scenario::document::{Finding, Machine, Outcome};
 use regatta_scenario::{Scenario, World};
 
-use super::artifacts::Artifacts;
 use super::grounds;
+use super::result::RunResult;
 use crate::run::session::Remark;
 use crate::world::{HostClock, KeptNode, PreviousBuild};
 
 /// The command with the built-in behaviours.
 pub(crate) const COMMAND: &str = "regatta";
 
-/// The result of a run.
+/// The report of a run. It dereferences to the [`RunResult`].
 #[derive(Debug, Clone)]
 pub struct RunReport {
     /// The scenario.
@@ -42,26 +40,8 @@ pub struct RunReport {
     pub outcome: Outcome,
     /// How long the run took.
     pub duration: Duration,
-    /// The time that passed in a simulation.
-    pub virtual_time: Option<Duration>,
-    /// In a simulation, equal for equal runs: over all datagrams and deliveries, records, logs and findings.
-    pub digest: Option<u64>,
-    /// What went wrong.
-    pub findings: Vec<Finding>,
-    /// The figures of the loads, by id, in the order of the file.
-    pub figures: Vec<(String, Figures)>,
-    /// Failure-detector quality.
-    pub detection: Detection,
-    /// When loads ran and faults were active.
-    pub timeline: Timeline,
-    /// The first processes that ended abnormally, in order of time.
-    pub exits: Vec<ProcessExit>,
-    /// How many more did.
-    pub exits_left_out: u64,
-    /// If the run did not pass: the processes that waited long for a reply, deadlocks first.
-    pub waits: Vec<ProcessWait>,
-    /// Snapshot files that were accepted.
-    pub accepted: Vec<String>,
+    /// What it has produced.
+    pub result: RunResult,
     /// The known bugs that the run has met, if any.
     pub(crate) known: Option<KnownBugs>,
     /// In `docker`: the options of the command line that say where it ran.
@@ -74,25 +54,7 @@ pub struct RunReport {
     pub(crate) kept: Vec<KeptNode>,
     /// What to type to reach and to end them, each with a label.
     pub(crate) kept_commands: Vec<(String, String)>,
-    /// Each `sometimes!` that was evaluated, and whether it ever held.
-    pub(crate) situations: BTreeMap<String, bool>,
-    /// In `sim` and `inproc`: how often each fault point has fired.
-    pub(crate) fault_points: BTreeMap<String, u64>,
-    /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
-    pub(crate) is_partly_judged: bool,
-    /// The checks of HTTP bodies that have examined a response.
-    pub(crate) judged_bodies: BTreeSet<String>,
-    /// What the run has examined and reached, if it came as far as its checks.
-    pub(crate) evidence: Option<Evidence>,
-    /// What the file asks for and the run has not tested.
-    pub(crate) warnings: Vec<Remark>,
-    /// What limits the worth of a run that passes.
-    pub(crate) notes: Vec<Remark>,
-    /// In `sim`: what the service has used that cannot repeat, each as a sentence.
-    pub(crate) escapes: Vec<String>,
-    /// What explains a run that did not pass.
-    pub(crate) artifacts: Option<Box<Artifacts>>,
-    /// The folder to which that was written.
+    /// The folder to which its artifacts were written.
     pub folder: Option<PathBuf>,
 }
 
@@ -120,53 +82,21 @@ impl RunReport {
             command: COMMAND.into(),
             outcome: Outcome::Internal,
             duration: Duration::ZERO,
-            virtual_time: None,
-            digest: None,
-            findings: Vec::new(),
-            figures: Vec::new(),
-            detection: Detection::default(),
-            timeline: Timeline::default(),
-            exits: Vec::new(),
-            exits_left_out: 0,
-            waits: Vec::new(),
-            accepted: Vec::new(),
+            result: RunResult::default(),
             known: None,
             docker: Vec::new(),
             machine: None,
             hosts: Vec::new(),
             kept: Vec::new(),
             kept_commands: Vec::new(),
-            situations: BTreeMap::new(),
-            fault_points: BTreeMap::new(),
-            is_partly_judged: false,
-            judged_bodies: BTreeSet::new(),
-            evidence: None,
-            warnings: Vec::new(),
-            notes: Vec::new(),
-            escapes: Vec::new(),
-            artifacts: None,
             folder: None,
         }
-    }
-
-    /// Each [`sometimes!`](regatta::sometimes) that the run evaluated, by name, and whether its condition ever held.
-    /// [`declared_situations`](crate::run::declared_situations) also lists those whose code did not run.
-    #[must_use]
-    pub const fn situations(&self) -> &BTreeMap<String, bool> {
-        &self.situations
     }
 
     /// What the file asks for and the run has not tested, such as a fault that no operation met. Each is a sentence.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.iter().map(|warning| warning.text.clone()).collect()
-    }
-
-    /// The hosts that [`DockerOptions::hosts`](crate::world::DockerOptions::hosts) names, with their clocks. One on which no
-    /// node has started is missing.
-    #[must_use]
-    pub fn hosts(&self) -> &[HostClock] {
-        &self.hosts
     }
 
     /// Why a simulation may not have repeated.
@@ -218,5 +148,19 @@ impl RunReport {
                 self.add(Outcome::Internal, Subject::Harness, message.to_owned());
             }
         }
+    }
+}
+
+impl Deref for RunReport {
+    type Target = RunResult;
+
+    fn deref(&self) -> &RunResult {
+        &self.result
+    }
+}
+
+impl DerefMut for RunReport {
+    fn deref_mut(&mut self) -> &mut RunResult {
+        &mut self.result
     }
 }

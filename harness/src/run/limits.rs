@@ -45,17 +45,7 @@ pub(super) fn judge(sim: &Sim, report: &mut RunReport) {
     let Some(limit) = threads.limit() else { return judge_standstill(threads, report) };
 
     let found = unsupported(&limit, &report.scenario);
-    replace_findings(report, found, "the call");
-}
-
-/// Adds a limit, and keeps the findings that may follow from its `cause` only as its details.
-pub(super) fn replace_findings(report: &mut RunReport, limit: Finding, cause: &str) {
-    let may_follow = |found: &mut Finding| matches!(found.outcome, Outcome::Fail | Outcome::Invalid);
-    let following = report.findings.extract_if(.., may_follow).map(|Finding { what, message, .. }| {
-        format!("this may follow from {cause}: {what}: {}", message.lines().next().unwrap_or_default())
-    });
-    let values = limit.values.into_iter().chain(following).reduce(|all, line| all + "\n" + &line);
-    report.findings.push(Finding { values, ..limit });
+    report.overrule(found, "the call");
 }
 
 /// The other findings are older than the standstill, so they stay.

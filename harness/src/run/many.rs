@@ -19,7 +19,7 @@ use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
 use super::session::RunOptions;
-use super::single::{run, run_with_secrets};
+use super::single::{run, simulate};
 use super::verdict::RunReport;
 use super::{apart, programs};
 
@@ -77,6 +77,7 @@ impl Job {
                         programs::overrule_as_divergent(&mut first, &message);
                     } else {
                         first.add(Outcome::Invalid, Subject::Digest, message);
+                        first.judge();
                     }
                 }
             }
@@ -108,8 +109,13 @@ impl Job {
 
     /// The report of a run that the harness could not make.
     fn failed(&self, message: String) -> RunReport {
+        self.without_result(Outcome::Internal, Subject::Harness, message)
+    }
+
+    fn without_result(&self, outcome: Outcome, subject: Subject, message: String) -> RunReport {
         let mut report = RunReport::new(self.scenario.clone(), self.world, self.seed);
-        report.add(Outcome::Internal, Subject::Harness, message);
+        report.add(outcome, subject, message);
+        report.judge();
         report
     }
 
@@ -130,7 +136,7 @@ impl Job {
 pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
     apart::simulate_if_asked(behaviours, |scenario, options| {
         let job = Job { scenario, world: World::Sim, seed: options.seed, twice: false };
-        job.catching_panic(|| run_with_secrets(job.scenario.clone(), job.world, options))
+        job.catching_panic(|| simulate(job.scenario.clone(), options))
     })
 }
 
@@ -214,10 +220,8 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
         go_on &= report(Progress::Ended(index, Box::new(result)));
     }
     for index in running {
-        let Job { scenario, world, seed, .. } = &jobs[index];
-        let mut result = RunReport::new(scenario.clone(), *world, *seed);
         let message = format!("it still ran {} s after the interruption", late_after.as_secs());
-        result.add(Outcome::Interrupted, Subject::Interrupted, message);
+        let result = jobs[index].without_result(Outcome::Interrupted, Subject::Interrupted, message);
         report(Progress::Ended(index, Box::new(result)));
     }
 }

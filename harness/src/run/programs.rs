@@ -97,15 +97,15 @@ pub(super) fn excuse_standstill(running: &str, report: &mut RunReport) {
     );
 }
 
-/// Puts a limit in the place of the run's verdict.
+/// Puts a limit in the place of the run's findings.
 pub(super) fn overrule(report: &mut RunReport, limit: Limit, message: String) {
-    limits::replace_findings(report, limits::of_limit(limit, message), "that");
-    report.judge();
+    report.overrule(limits::of_limit(limit, message), "that");
 }
 
 /// Overrules a run whose programs do not repeat. The `details` say where the runs differ, or what to do.
 pub(crate) fn overrule_as_divergent(report: &mut RunReport, details: &str) {
     overrule(report, Limit::Divergence, format!("the programs do not repeat with the same seed\n{details}"));
+    report.judge();
 }
 
 /// Reports two runs of one seed whose system calls differ, and keeps the calls of both. Returns whether they do.

@@ -22,7 +22,7 @@ use regatta_scenario::{Scenario, World};
 
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
-use super::session::{Remark, RemarkKind, RunOptions, Session, command};
+use super::session::{Remark, RemarkKind, RunOptions, Session};
 use super::verdict::timeline::{self, timeline};
 use super::verdict::{Artifacts, RunReport, judge_ended};
 use super::watchdog::{Watched, watch};
@@ -35,15 +35,29 @@ use crate::world::{self, Cluster, DockerRun, PreviousBuild};
 /// cannot be ended, and is left until the program ends.
 #[must_use]
 pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
+    let begun = Instant::now();
     let secrets = Secrets::of(&scenario);
-    let mut report = run_with_secrets(scenario, world, options);
+    let mut report = begin(scenario, world, options);
+    play(options, &mut report);
+
+    super::bugs::sort_out(&mut report, &options.behaviours);
+    report.judge();
+    report.duration = begun.elapsed();
     secrets::remove(&mut report, &secrets);
     report
 }
 
-/// The result is not fit to be shown. The process of a simulation hands it to its parent, which compares the real findings.
-pub(super) fn run_with_secrets(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
-    let begun = Instant::now();
+/// The part of [`run`] that the process of a simulation does. Its parent gives the verdict, and removes the secrets.
+pub(super) fn simulate(scenario: Arc<Scenario>, options: &RunOptions) -> RunReport {
+    let mut report = begin(scenario, World::Sim, options);
+    if let Err(error) = in_virtual_time(options, &mut report) {
+        add_breakdown(&mut report, &error);
+    }
+    report
+}
+
+/// The report of a run that is about to start.
+fn begin(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
     platform::allow_many_files();
 
     let dilation = options.time_factor.filter(|_| world != World::Sim);
@@ -60,6 +74,13 @@ pub(super) fn run_with_secrets(scenario: Arc<Scenario>, world: World, options: &
         report.command = command.clone();
     }
     report.previous = options.previous.clone().filter(|_| scenario.uses_previous_build());
+    report
+}
+
+/// Plays the scenario in its world, unless that world cannot.
+fn play(options: &RunOptions, report: &mut RunReport) {
+    let scenario = report.scenario.clone();
+    let world = report.world;
     let mut missing = world::unsupported(&scenario, world);
     if report.previous.is_some() && !world::runs_programs(world) {
         missing.push(format!(
@@ -75,42 +96,38 @@ pub(super) fn run_with_secrets(scenario: Arc<Scenario>, world: World, options: &
     missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
     let reach = world::Reach { scenario: &scenario, world, behaviours: &options.behaviours };
     missing.extend(reach.refusals());
-    // The command has asked already for the simulations that it starts.
-    if missing.is_empty() && world == World::Sim && scenario.has_commands() && !command::is_parent() {
+    if missing.is_empty() && world == World::Sim && scenario.has_commands() {
         missing.extend(SimPrograms::unsupported(&scenario));
     }
-    if missing.is_empty() {
-        let previous = report.previous.as_ref().map(PreviousBuild::program);
-        let programs = Programs::new(options.node_program.as_deref(), previous);
-        let played = match world {
-            World::Sim if apart::is_possible(&scenario, options) => apart::simulate(options, &mut report),
-            World::Sim => in_virtual_time(options, &mut report),
-            World::Inproc => {
-                in_real_time(options, &mut report, |context| Arc::new(InprocBackend::new(context)))
-            }
-            World::Process => in_real_time(options, &mut report, |context| {
-                let launcher = Arc::new(LocalLauncher::new(context.clone()));
-                Arc::new(ProcessBackend::new(context, launcher, programs))
-            }),
-            World::Namespace => in_namespaces(options, programs, &mut report),
-            World::Docker => in_containers(options, programs, &mut report),
-        };
-        report.warnings.extend(reach.warnings().into_iter().map(Remark::from));
-        if let Err(error) = played {
-            report.add(
-                Outcome::Internal,
-                Subject::Harness,
-                format!("its thread, process or tokio runtime has failed: {error}"),
-            );
+    if !missing.is_empty() {
+        for message in missing {
+            report.add(Outcome::Unsupported, Subject::World, message);
         }
+        return;
     }
-    for message in missing {
-        report.add(Outcome::Unsupported, Subject::World, message);
+
+    let previous = report.previous.as_ref().map(PreviousBuild::program);
+    let programs = Programs::new(options.node_program.as_deref(), previous);
+    let played = match world {
+        World::Sim if apart::is_possible(&scenario, options) => apart::simulate(options, report),
+        World::Sim => in_virtual_time(options, report),
+        World::Inproc => in_real_time(options, report, |context| Arc::new(InprocBackend::new(context))),
+        World::Process => in_real_time(options, report, |context| {
+            let launcher = Arc::new(LocalLauncher::new(context.clone()));
+            Arc::new(ProcessBackend::new(context, launcher, programs))
+        }),
+        World::Namespace => in_namespaces(options, programs, report),
+        World::Docker => in_containers(options, programs, report),
+    };
+    report.warnings.extend(reach.warnings().into_iter().map(Remark::from));
+    if let Err(error) = played {
+        add_breakdown(report, &error);
     }
-    super::bugs::sort_out(&mut report, &options.behaviours);
-    report.judge();
-    report.duration = begun.elapsed();
-    report
+}
+
+fn add_breakdown(report: &mut RunReport, error: &io::Error) {
+    let message = format!("its thread, process or tokio runtime has failed: {error}");
+    report.add(Outcome::Internal, Subject::Harness, message);
 }
 
 #[cfg(target_os = "linux")]
@@ -296,8 +313,8 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             }
             limits::judge(&sim, report);
             if !linked::HAS_SOCKETS && !recorder.select(&has_missed_sockets).is_empty() {
-                report.findings.clear();
-                report.add(Outcome::Unsupported, Subject::World, world::NO_SOCKETS.to_owned());
+                report
+                    .overrule(Finding::new(Outcome::Unsupported, Subject::World, world::NO_SOCKETS), "that");
             }
         }
         Watched::Stuck(thread) => {

@@ -39,6 +39,7 @@ fn runs_at_a_limit_of_the_harness_are_neither_findings_nor_passes() {
     let passed = run::run(Arc::new(scenario), World::Sim, &options);
     let mut limited = passed.clone();
     limited.add(Outcome::Unsupported, Subject::Limit, "it lacks `a_call`\nuse another".to_owned());
+    limited.judge();
 
     let mut tally = Tally::new(0, &sources);
     for (seed, report, code) in

@@ -133,7 +133,6 @@ fn report_end(status: ExitStatus, report: &mut RunReport) {
         let message = format!("{ending}; {output}");
         let kind = Kind::Exit { ending, output: String::new() };
         report.findings.push(Finding::failure(Subject::Exit, kind, message));
-        report.judge();
     }
     // Only a run with artifacts gets the folder that `replay` needs.
     report.artifacts.get_or_insert_default();

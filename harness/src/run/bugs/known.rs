@@ -17,7 +17,6 @@ use regatta_text::name_text;
 
 use super::signature::{Signature, is_silent_exit};
 use super::wording::with_causes;
-use crate::run::session::Remark;
 use crate::run::verdict::{KnownBugs, RunReport};
 
 /// How std and tokio say, by `Debug` or `Display`, that the other side of a lock, a join or a channel is gone.
@@ -39,7 +38,7 @@ pub(crate) fn line_to_set_aside(finding: &Finding, scenario: &Scenario) -> Optio
     can_be_known(finding).then(|| known_line(&signature().to_string(), "TODO: say why"))
 }
 
-/// If the run has met known bugs, notes them, and moves its new failures to the front. A second call changes nothing.
+/// If the run has met known bugs, notes them, and moves its new failures to the front.
 pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) {
     let scenario = &*report.scenario;
     if scenario.known.is_empty() {
@@ -56,10 +55,7 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     for bug in &bugs {
         let reason = name_text(&scenario.known[bug]);
         let note = format!("this run has met a known bug, which only `explore` sets aside: {bug} ({reason})");
-        let note = Remark::from(note);
-        if !report.notes.contains(&note) {
-            report.result.notes.push(note);
-        }
+        report.result.notes.push(note.into());
     }
 
     let run = Run { scenario, behaviours, findings: &report.findings };

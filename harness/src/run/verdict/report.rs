@@ -131,7 +131,17 @@ impl RunReport {
     /// Adds a finding.
     pub(crate) fn add(&mut self, outcome: Outcome, subject: Subject, message: String) {
         self.findings.push(Finding::new(outcome, subject, message));
-        self.judge();
+    }
+
+    /// Adds a limit of the harness. The findings that may follow from its `cause` become its details, and count no longer.
+    pub(crate) fn overrule(&mut self, limit: Finding, cause: &str) {
+        let may_follow = |found: &mut Finding| matches!(found.outcome, Outcome::Fail | Outcome::Invalid);
+        let following = self.findings.extract_if(.., may_follow).map(|Finding { what, message, .. }| {
+            format!("this may follow from {cause}: {what}: {}", message.lines().next().unwrap_or_default())
+        });
+        let values = limit.values.into_iter().chain(following).reduce(|all, line| all + "\n" + &line);
+        self.findings.push(Finding { values, ..limit });
+        self.known = None;
     }
 
     /// Adds notes of no particular kind.
@@ -139,15 +149,16 @@ impl RunReport {
         self.notes.extend(notes.into_iter().map(Remark::from));
     }
 
-    /// Sets the outcome from the findings and the evidence.
+    /// Gives the verdict, from the findings and the evidence. Nothing else sets the outcome.
+    ///
+    /// A run is judged when it has ended, and again only if a second run with its seed has differed.
     pub(crate) fn judge(&mut self) {
-        match grounds::outcome(&self.scenario, &self.findings, self.evidence.as_ref()) {
-            Some(outcome) => self.outcome = outcome,
-            None => {
-                let message = "the run has neither a finding nor the evidence for a pass";
-                self.add(Outcome::Internal, Subject::Harness, message.to_owned());
-            }
+        let outcome = grounds::outcome(&self.scenario, &self.findings, self.evidence.as_ref());
+        if outcome.is_none() {
+            let message = "the run has neither a finding nor the evidence for a pass";
+            self.add(Outcome::Internal, Subject::Harness, message.to_owned());
         }
+        self.outcome = outcome.unwrap_or(Outcome::Internal);
     }
 }
 

@@ -48,10 +48,12 @@ impl SharedState {
         if label.starts_with(HARNESS_LABEL) || is_kill && is_expected() || has_crashed() || is_killed() {
             return;
         }
-        let reason = reason_text(&exit.reason);
-        if let Some(place) = reason.strip_prefix("panic: ").and_then(take_place) {
+        if let ExitReason::Panic(message) = &exit.reason
+            && let Some(place) = take_place(message)
+        {
             self.recorder.locate_panic(exit.pid, place);
         }
+        let reason = reason_text(&exit.reason);
         let reason = cut(&reason, REASON_BYTES_MAX);
         tracing::warn!(process = label, pid = %exit.pid, reason, "a process ended abnormally");
         let kind = EventKind::Exited { node: node.to_owned(), process: exit.pid, label, reason };

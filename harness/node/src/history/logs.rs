@@ -161,6 +161,17 @@ pub fn line_time(line: &str) -> Option<(Duration, &str)> {
     Some((Duration::new(seconds, micros * 1_000), text))
 }
 
+/// The message and the fields of a line of such a log, if the line has this `tracing` target.
+pub fn logged_by<'a>(target: &str, line: &'a str) -> Option<&'a str> {
+    line.split_once(&format!(" {target}: ")).map(|(_, text)| text)
+}
+
+/// What a line says if the service has printed or logged it. `None` if its target is in one of Regatta's crates.
+pub fn said_by_service(line: &str) -> Option<&str> {
+    let is_own = line.contains(" regatta::") || line.contains(" regatta_");
+    logged_by(PRINTED, line).or_else(|| (!is_own).then(|| line.trim()))
+}
+
 /// Attributes what this thread logs to this node, until the guard is dropped.
 pub(crate) fn enter(node: Option<Arc<str>>) -> Entered {
     Entered(NODE.replace(node))

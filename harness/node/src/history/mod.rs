@@ -44,7 +44,7 @@ pub(crate) use jepsen::PrintedOperations;
 pub(crate) use linearizable::ClientEvent;
 pub use linearizable::Linearizability;
 pub(crate) use logs::{Entered, PRINTED, current_node, enter, enter_for_good, subscriber};
-pub use logs::{Logs, line_time};
+pub use logs::{Logs, line_time, logged_by, said_by_service};
 pub use masked::masked;
 pub use operations::{CALL, ClientLog, End, Operation, Shows, client_logs};
 pub use panics::NO_PANIC;

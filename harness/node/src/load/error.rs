@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use regatta_scenario::document::{Failures, time_text};
+use regatta_scenario::document::{Failures, GENERATOR_LATE, time_text};
 use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
@@ -48,7 +48,7 @@ pub(crate) enum LoadError {
     TooMany(f64),
     /// The load generator was late, so the figures would show its own stall.
     #[error(
-        "the load generator was late: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
+        "{GENERATOR_LATE}: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
          figures would describe the generator and not the system; stop other work on this machine, lower the rate, or \
          measure without a schedule: `model = \"closed\"` in a file, or `--saturation` for a URL that you may overload",
         share * 100.0,

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use regatta_scenario::document::{Outcome, lost};
+use regatta_scenario::document::{GENERATOR_LATE, Outcome, SWITCH_BUSY, lost};
 use regatta_scenario::model::Level;
 use regatta_scenario::random::Random;
 use regatta_text::{name_text, plural};
@@ -257,10 +257,10 @@ impl Blocks {
     }
 }
 
-/// Whether a run is invalid because the harness could not keep up, which a busy machine causes. Findings have only a text.
+/// Whether a run is invalid because the harness could not keep up, which a busy machine causes.
 fn is_of_harness(failure: &TrialError) -> bool {
     let TrialError::Failed { outcome, detail } = failure else { return false };
-    let causes = ["the load generator was late", "the switch between the nodes was busy"];
+    let causes = [GENERATOR_LATE, SWITCH_BUSY];
     outcome == Outcome::Invalid.name() && causes.iter().any(|cause| detail.starts_with(cause))
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::format::FormatError;
 use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
-use regatta_scenario::{World, read_only};
+use regatta_scenario::{World, exit, read_only};
 use serde::Deserialize;
 
 use crate::error::TrialError;
@@ -20,8 +20,8 @@ use crate::suite::{Program, Stop};
 
 /// How long a trial, or one of its turns, may take.
 pub(crate) const TRIAL_TIMEOUT: Duration = Duration::from_secs(120);
-/// The option of `run` that makes a trial take turns.
-pub(super) const IN_TURNS: &str = "--in-turns";
+/// How many lines of its standard error explain a trial without results.
+const LAST_LINES_MAX: usize = 5;
 /// The option of `run` without which it skips a scenario for its tags. A gate skips none.
 pub(crate) const LONG: &str = "--long";
 
@@ -171,16 +171,21 @@ impl Trial {
             Err(FormatError::Damaged { source, .. }) => source.to_string(),
             Err(error) => return Err(TrialError::Document(error)),
         };
-        let code = self.child.wait().map_or_else(
+        let status = self.child.wait();
+        let has_mistakes = status.as_ref().is_ok_and(|status| status.code() == Some(exit::BAD_FILE.into()));
+        let code = status.map_or_else(
             |error| error.to_string(),
             |status| status.code().map_or_else(|| status.to_string(), |code| code.to_string()),
         );
+
         let messages = self.messages.take().and_then(|reader| reader.join().ok()).unwrap_or_default();
-        let error = messages.lines().map(str::trim).find(|line| line.starts_with("error:"));
-        let mut detail = error.or_else(|| messages.trim().lines().next_back()).map_or(why, str::to_owned);
-        if messages.contains(&format!("unexpected argument '{IN_TURNS}'")) {
-            detail.push_str("; this build is too old to take turns");
-        }
+        let lines: Vec<&str> = messages.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let detail = match lines.first() {
+            None => why,
+            // The lines after it quote the file.
+            Some(first) if has_mistakes => (*first).to_owned(),
+            Some(_) => lines[lines.len().saturating_sub(LAST_LINES_MAX)..].join("; "),
+        };
         Err(TrialError::NoResults { code, detail })
     }
 }

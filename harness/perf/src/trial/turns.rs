@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use regatta_scenario::random::Random;
 
-use super::arm::{Arm, IN_TURNS, LONG, NamedFigures, TRIAL_TIMEOUT, Trial, figures_of};
+use super::arm::{Arm, LONG, NamedFigures, TRIAL_TIMEOUT, Trial, figures_of};
 use crate::error::TrialError;
 
 /// Runs one trial of each arm and returns their figures, in the order of `arms`. After an error no process is left.
@@ -31,7 +31,7 @@ pub(crate) fn run<const N: usize>(
     for &index in &order {
         let mut command = arms[index].command(seed);
         trials.push(Trial::start(
-            command.args([IN_TURNS, LONG]).stdin(Stdio::piped()),
+            command.args(["--in-turns", LONG]).stdin(Stdio::piped()),
             arms[index].program.stop(),
         )?);
     }
@@ -132,8 +132,8 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         let error = run([&bad, &bad], 1, Duration::ZERO, &mut random).expect_err("no figures");
         assert_eq!(
             error.to_string(),
-            "the program printed no results (exit code 64): error: unexpected argument '--in-turns' found; this build is \
-             too old to take turns (in the working tree)"
+            "the program printed no results (exit code 64): error: unexpected argument '--in-turns' found; Usage: regatta \
+             run; For more, try '--help'. (in the working tree)"
         );
         let mut missing = good.clone();
         missing.program.path = folder.path().join("nowhere");

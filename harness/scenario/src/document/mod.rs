@@ -155,3 +155,9 @@ pub struct Deselected {
 pub const READY: &str = "ready";
 /// The line that gives it the turn.
 pub const GO: &str = "go";
+
+/// How the finding of a load begins if the harness could not keep up. The gate repeats such a run, and a document of its base has
+/// only these words to tell it by. So they are a part of the format, and must not change.
+pub const GENERATOR_LATE: &str = "the load generator was late";
+/// The same if the harness could not carry the packets.
+pub const SWITCH_BUSY: &str = "the switch between the nodes was busy";

@@ -220,7 +220,6 @@ impl Prompt {
                 Ok(Next::Say(text)) => say(&text),
                 Ok(Next::Go) => break,
                 Ok(Next::Quit) => return give_up(),
-                Err(error) if error.starts_with("error: ") => say(&error),
                 Err(error) => say(&indented(&format!("error: {error}"))),
             }
         }
@@ -260,9 +259,13 @@ impl Prompt {
             "help" if rest.is_empty() => help(),
             "eval" => self.evaluate(rest)?,
             "fault" => {
-                let text = self.start_fault(rest).await?;
+                let fault = match load_fault(rest, &self.session.scenario) {
+                    Ok(fault) => fault,
+                    Err(mistakes) => return Ok(Next::Say(mistakes.render(false))),
+                };
+                self.injector.start(&fault, FaultOrigin::Manual).await.map_err(|error| error.message)?;
                 self.note_change(begun, format!("fault = {rest}"));
-                text
+                format!("the fault `{}` is in force", name_text(fault.id.as_deref().unwrap_or(fault.name)))
             }
             "heal" if rest.is_empty() => {
                 self.injector.heal_all().await.map_err(|error| error.message)?;
@@ -353,13 +356,6 @@ impl Prompt {
         let expression = Condition::compile_value(source, &condition_ids(&self.session.scenario))
             .map_err(|problems| explained(source, &problems))?;
         Ok(expression.explain(&self.monitor.observe()).to_string())
-    }
-
-    async fn start_fault(&self, text: &str) -> Result<String, String> {
-        let fault = load_fault(text, &self.session.scenario).map_err(|wrong| wrong.render(false))?;
-        let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
-        self.injector.start(&fault, FaultOrigin::Manual).await.map_err(|error| error.message)?;
-        Ok(format!("the fault `{}` is in force", name_text(name)))
     }
 }
 

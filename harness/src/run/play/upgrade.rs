@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use regatta_node::history::logged_by;
 use regatta_node::world::{NodeCommand, NodeError, NodeView};
 use regatta_scenario::document::Finding;
 use regatta_scenario::document::finding::{Kind, Subject};
@@ -148,7 +149,7 @@ pub(super) fn judge_builds(session: &Session) {
 /// The first lines of a node's log that tell of a refusal, one for each cause.
 fn causes(log: &str) -> impl Iterator<Item = &str> {
     let mut seen = BTreeSet::new();
-    let lines = log.lines().filter_map(|line| line.find(REFUSED).map(|at| &line[at..]));
+    let lines = log.lines().filter_map(|line| logged_by(REFUSALS, line));
     lines.filter(move |line| seen.insert(line.split(" server=").next())).take(CAUSES_MAX)
 }
 
@@ -156,7 +157,29 @@ fn causes(log: &str) -> impl Iterator<Item = &str> {
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The check for refused messages.
 const READABLE: &str = "builds read each other's messages";
-/// How the runtime's log line about a refusal begins.
-const REFUSED: &str = "refused a ";
+/// The `tracing` target of the runtime's lines about refusals, also in earlier releases.
+const REFUSALS: &str = "regatta::actor::refusals";
 /// How many of these lines are shown for each node.
 const CAUSES_MAX: usize = 3;
+
+#[cfg(test)]
+mod tests {
+    use regatta_node::history::Logs;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_causes_are_the_refusals_that_the_runtime_logs() {
+        let logs = Logs::new(std::sync::Arc::default());
+        logs.collect(|| {
+            tracing::warn!("refused a connection");
+            regatta::Runtime::new().note_refusal("call", "cart", &"unknown variant");
+        });
+
+        let log = &logs.texts()["harness"];
+        assert!(
+            matches!(Vec::from_iter(causes(log))[..], [only] if only.contains("unknown variant")),
+            "{log}"
+        );
+    }
+}

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use regatta_node::world::RunUsage;
-use regatta_scenario::document::{Figures, NodeUsage};
+use regatta_scenario::document::{Figures, NodeUsage, SWITCH_BUSY};
 use regatta_scenario::model::{Load, LoadModel, NodeFigure};
 use regatta_scenario::{Scenario, World};
 
@@ -113,7 +113,7 @@ impl Meter {
         let Some(switch) = switch else { return Ok(()) };
         if cores(switch.time) >= SWITCH_CORES_MAX {
             return Err(format!(
-                "the switch between the nodes was busy for {:.0} % of the time, so it may be the limit; send less",
+                "{SWITCH_BUSY} for {:.0} % of the time, so it may be the limit; send less",
                 100.0 * cores(switch.time)
             ));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use regatta_node::history::{NO_PANIC, Tail, line_time, panics};
+use regatta_node::history::{NO_PANIC, Tail, line_time, panics, said_by_service};
 use regatta_node::instrument::last_panic;
 use regatta_scenario::document::finding::{Ending, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
@@ -79,11 +79,7 @@ fn last_lines(session: &Session, node: Option<String>, now: Duration) -> Option<
     let log = logs.texts().remove(&node)?;
 
     let recent = log.lines().filter_map(line_time).filter(|(at, _)| *at + LATELY >= now);
-    let of_service = recent.filter_map(|(at, line)| match line.split_once(" printed: ") {
-        Some((_, printed)) => Some((at, printed)),
-        None => (!line.contains(" regatta::") && !line.contains(" regatta_")).then(|| (at, line.trim())),
-    });
-    let tail: Tail = of_service.collect();
+    let tail: Tail = recent.filter_map(|(at, line)| Some((at, said_by_service(line)?))).collect();
     let lines = tail.excerpt();
     (!lines.is_empty()).then(|| (node, lines.join("\n")))
 }

@@ -13,7 +13,7 @@ use crate::load::LoadError;
 pub struct NodeError {
     /// The kind of the error.
     pub cause: Cause,
-    /// What the report says.
+    /// What the report says. If it fails a step, the start or the calm, it is a part of a signature that users may list in `known`.
     pub message: String,
 }
 

@@ -15,6 +15,15 @@ pub(super) fn sentence(kind: &Kind) -> String {
         Kind::Await { has_hold: true, source } => {
             format!("still not true for # s without a break after # s: {source}")
         }
+        Kind::LateStep { awaits_programs: false } => "not done after # s".to_owned(),
+        Kind::LateStep { awaits_programs: true } => {
+            "not done after # s\nthe step also waits while a program is not ready; raise or remove its `within`".to_owned()
+        }
+        Kind::HangingShutdown { node, left, by_signal } => format!(
+            "the shutdown hangs: on `{node}`, {} still ran # s after {}\nlet it end sooner, or raise `within`",
+            left.join(", "),
+            if *by_signal { "SIGTERM" } else { "it was told to shut down" }
+        ),
         Kind::BrokenRule(rule) => format!("the history breaks a rule: {rule}"),
         Kind::WrongClient(checker) => format!("a client of `{checker}` went wrong"),
         Kind::TooFewAnswers(checker) => {

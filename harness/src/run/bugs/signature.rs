@@ -244,6 +244,29 @@ mod tests {
     }
 
     #[test]
+    fn a_late_step_has_the_signature_that_its_message_once_gave_it() {
+        let subject = Subject::Step { verb: "stop".into(), id: None };
+        for (kind, message) in [
+            (Kind::LateStep { awaits_programs: false }, "not done after 0.5 s"),
+            (
+                Kind::LateStep { awaits_programs: true },
+                "not done after 10 s\nthe step also waits while a program is not ready; raise or remove its `within`",
+            ),
+            (
+                Kind::HangingShutdown {
+                    node: "n1".into(),
+                    left: vec!["`a`".into(), "`b`".into()],
+                    by_signal: true,
+                },
+                "the shutdown hangs: on `n1`, `a`, `b` still ran 2.5 s after SIGTERM\nlet it end sooner, or raise `within`",
+            ),
+        ] {
+            let signature = |kind| Signature::of(&Finding::failure(subject.clone(), kind, "any message"));
+            assert_eq!(signature(kind), signature(Kind::Other(message.into())));
+        }
+    }
+
+    #[test]
     fn an_exception_is_another_bug_in_another_place_and_a_key_without_the_place_matches_both() {
         for trace in [
             "  File \"/a.py\", line LINE, in load\n    assert NAME\n           ^^^\nAssertionError",

@@ -7,6 +7,7 @@ use std::time::Duration;
 use regatta_node::behaviour::{ShutdownState, StopSignal};
 use regatta_node::history::EventKind;
 use regatta_node::world::{NodeCommand, NodeHandle, UNCLEAN_STOP};
+use regatta_scenario::document::finding::Kind;
 use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -25,7 +26,10 @@ pub(super) async fn stop(session: &Session, nodes: &[String], within: Duration) 
         // A node whose shutdown hangs is ended too, because the file may tolerate the failed step and start the node again.
         let stopped = timeout_at(deadline, session.cluster.stop(node)).await;
         graceful?;
-        stopped.map_err(|_| format!("not done after {} s", within.as_secs_f64()))??;
+        stopped.map_err(|_| {
+            let message = format!("not done after {} s", within.as_secs_f64());
+            StepError::of_kind(Kind::LateStep { awaits_programs: false }, message)
+        })??;
     }
     Ok(())
 }
@@ -74,7 +78,8 @@ pub(super) async fn shut_down_services(
         session.note(format!("{problem}, but may not handle that signal; {USE_STOPPING}"));
         return Ok(());
     }
-    Err(format!("the shutdown hangs: {problem}\nlet it end sooner, or raise `within`").into())
+    let message = format!("the shutdown hangs: {problem}\nlet it end sooner, or raise `within`");
+    Err(StepError::of_kind(Kind::HangingShutdown { node: name.to_owned(), left, by_signal }, message))
 }
 
 /// Puts each shutdown of a program into the report whose status looks like an error.

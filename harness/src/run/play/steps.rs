@@ -65,12 +65,7 @@ impl ScenarioRunner {
                     let hold = hold.map(|hold| format!(" for {} without a break", seconds(hold)));
                     let (hold, within) = (hold.unwrap_or_default(), seconds(step.within));
                     let message = format!("still not true{hold} after {within}: {source}");
-                    StepError {
-                        message,
-                        values: Some(values),
-                        outcome: Outcome::Fail,
-                        kind: Some(Box::new(kind)),
-                    }
+                    StepError { values: Some(values), ..StepError::of_kind(kind, message) }
                 })?;
             }
             Action::Snapshot(view) => {
@@ -93,7 +88,7 @@ impl ScenarioRunner {
                 let done = timeout(step.within, self.act(index, action, step.within)).await;
                 return done.unwrap_or_else(|_| {
                     self.injector.give_up(FaultOrigin::Step(index));
-                    Err(self.late(step).into())
+                    Err(self.late(step))
                 });
             }
         }
@@ -207,16 +202,15 @@ impl ScenarioRunner {
         Ok(OK)
     }
 
-    /// The message of a step that is given up.
-    fn late(&self, step: &Step) -> String {
-        let late = format!("not done after {}", seconds(step.within));
+    /// The error of a step that is given up.
+    fn late(&self, step: &Step) -> StepError {
         let has_probes = self.session.scenario.programs().any(|(_, program)| program.ready.is_some());
-        if has_probes && matches!(step.action, Action::Start(_) | Action::Restart(_)) {
-            return format!(
-                "{late}\nthe step also waits while a program is not ready; raise or remove its `within`"
-            );
+        let awaits_programs = has_probes && matches!(step.action, Action::Start(_) | Action::Restart(_));
+        let mut message = format!("not done after {}", seconds(step.within));
+        if awaits_programs {
+            message += "\nthe step also waits while a program is not ready; raise or remove its `within`";
         }
-        late
+        StepError::of_kind(Kind::LateStep { awaits_programs }, message)
     }
 
     /// Sends a command to the node of a process.

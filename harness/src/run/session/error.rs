@@ -15,6 +15,13 @@ pub(crate) struct StepError {
     pub(crate) kind: Option<Box<Kind>>,
 }
 
+impl StepError {
+    /// A failure whose signature does not depend on its message.
+    pub(crate) fn of_kind(kind: Kind, message: String) -> Self {
+        Self { kind: Some(Box::new(kind)), ..message.into() }
+    }
+}
+
 impl<E: std::fmt::Display> From<E> for StepError {
     fn from(error: E) -> Self {
         Self { message: error.to_string(), values: None, outcome: Outcome::Fail, kind: None }

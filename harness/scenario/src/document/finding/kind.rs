@@ -39,6 +39,20 @@ pub enum Kind {
         /// The condition.
         source: String,
     },
+    /// Another step is not done in its time.
+    LateStep {
+        /// Whether it also waits until programs are ready.
+        awaits_programs: bool,
+    },
+    /// The shutdown of a node's services has not ended in its time.
+    HangingShutdown {
+        /// The node.
+        node: String,
+        /// The processes that still run, each in backticks.
+        left: Vec<String>,
+        /// Whether they have got `SIGTERM`.
+        by_signal: bool,
+    },
     /// A checker has refused the history with these details.
     Violation(String),
     /// The history breaks the rule with this name.

@@ -1,6 +1,7 @@
 //! The world of processes: nothing is left of a run, whatever becomes of it.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -235,4 +236,21 @@ history = "delivery"
     // The run ends while messages are under way, each time at another moment.
     let output = regatta(&write(folder.path(), scenario)).args(["--repeat", "5"]).output().expect("it runs");
     assert!(output.status.success(), "{}", text(&output));
+}
+
+#[test]
+fn a_previous_program_whose_harness_is_older_than_0_1_6_is_refused() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let text_of_file = "about = 'x'\nworlds = ['process']\nnode = [{ name = 'old', build = 'previous' }]\nstep = [{ sleep = '1ms' }]";
+    let file = write(folder.path(), text_of_file);
+
+    // Like such a harness, this program does not know a command that 0.1.6 has added.
+    let old = folder.path().join("old");
+    let program = env!("CARGO_BIN_EXE_regatta");
+    let script = format!("#!/bin/bash\nexec '{program}' \"$@\" < <(sed -u s/RequestTotals/Unknown/)\n");
+    fs::write(&old, script).expect("written");
+    fs::set_permissions(&old, fs::Permissions::from_mode(0o755)).expect("it may be run");
+
+    let output = regatta(&file).arg("--previous").arg(&old).output().expect("the command starts");
+    assert!(!output.status.success() && text(&output).contains("is older than 0.1.6"), "{}", text(&output));
 }

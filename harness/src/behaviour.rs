@@ -5,6 +5,6 @@
 
 #[doc(inline)]
 pub use regatta_node::behaviour::{
-    Behaviours, Client, ClientState, Failure, HARNESS_LABEL, Host, Inbox, LoadRequest, MainOutput, Outside,
-    OutsideError, Random, ReceiveTimeout, Setup, Tally, message, work,
+    Behaviours, Client, ClientState, Failure, Host, Inbox, LoadRequest, MainOutput, Outside, OutsideError,
+    Random, ReceiveTimeout, Setup, Tally, message, work,
 };

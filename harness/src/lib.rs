@@ -42,13 +42,12 @@
 //! # A scenario, and a checker of its history
 //!
 //! `cargo test` runs each file below `scenarios` in each of its worlds. A file can also name a checker, which
-//! reads the [history] of the run when it has ended. This example runs one file through the
-//! [command line](cli) of a suite:
+//! reads the [history] of the run when it has ended. This example runs one file from a program:
 //!
 //! ```
 //! use regatta_harness::behaviour::Behaviours;
 //! use regatta_harness::history::{EventKind, History};
-//! use regatta_harness::{cli, exit};
+//! use regatta_harness::run::{Outcome, RunOptions, World, load_str, run};
 //!
 //! const SCENARIO: &str = r#"
 //!     about  = "A call from another node is answered."
@@ -85,16 +84,13 @@
 //! let mut behaviours = Behaviours::default();
 //! behaviours.add_checker("one-reply", one_reply);
 //!
-//! let folder = tempfile::tempdir()?;
-//! let file = folder.path().join("call.toml");
-//! std::fs::write(&file, SCENARIO)?;
-//!
-//! let arguments = ["regatta".as_ref(), "run".as_ref(), file.as_os_str()];
-//! assert_eq!(cli::suite(arguments, &behaviours, "regatta"), exit::PASS);
-//! # Ok::<(), std::io::Error>(())
+//! let mut cells = load_str("call.toml", SCENARIO, &behaviours.vocabulary()).expect("the file is valid");
+//! let options = RunOptions { behaviours, ..RunOptions::default() };
+//! let report = run(cells.remove(0).into(), World::Sim, &options);
+//! assert_eq!(report.outcome, Outcome::Pass);
 //! ```
 //!
-//! A run that does not pass leaves a folder that explains it. `regatta replay` repeats the run, and
+//! In a suite, a run that does not pass leaves a folder that explains it. `regatta replay` repeats the run, and
 //! `regatta shrink` reduces it to a minimal scenario. `regatta explore` adds faults to the files, and looks for new failures.
 //!
 //! # Modules
@@ -107,32 +103,32 @@
 //! | check what happened in a run | [`history`] |
 //! | check that a service is linearizable | [`add_client`](behaviour::Behaviours::add_client), [`linear`] |
 //! | count the allocations of a load | [`load::allocation`] |
-//! | read scenario files and their conditions | [`scenario`], [`condition`] |
-//! | run and reduce scenarios from a program | [`run`], [`world`], [`shrink`], [`report`] |
+//! | run a scenario from a program | [`run`] |
 //!
 //! In the repository, `docs/SCENARIOS.md` is the reference of scenario files, and `docs/SERVICE.md` leads from
 //! an empty crate to a tested service.
 
 pub mod behaviour;
-pub mod cli;
+mod cli;
 mod explore;
 pub mod history;
 pub mod http;
 pub mod load;
-pub mod report;
+mod report;
 pub mod run;
-pub mod shrink;
+mod shrink;
 mod suite;
-pub mod world;
+mod world;
 
 pub use regatta_linear as linear;
-pub use regatta_scenario as scenario;
-pub use regatta_scenario::{condition, diagnostic};
 pub use suite::suite;
 
-/// The exit codes of a suite and of the command `regatta`.
-pub mod exit {
-    pub use regatta_scenario::exit::*;
+/// What the command `regatta` and Regatta's own tests need. This module is internal, and any release may change it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::cli::{EXIT_CODES, Explore, Terminal, Verb, main, suite};
+    pub use crate::shrink::shrink;
+    pub use crate::world::DockerOptions;
 }
 
 /// The Rust code of the README compiles, and its first example runs.

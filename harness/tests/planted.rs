@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use regatta::planted::Bug;
 use regatta_harness::behaviour::Behaviours;
+use regatta_harness::internal::shrink;
 use regatta_harness::run::{self, RunOptions};
-use regatta_harness::scenario::document::Outcome;
-use regatta_harness::scenario::{self, Scenario, Vocabulary, World};
-use regatta_harness::shrink;
+use regatta_scenario::document::Outcome;
+use regatta_scenario::{Scenario, Vocabulary, World};
 
 /// A scenario that detects each bug, and the first seed with which it does, counting from 1.
 const DETECTED_BY: &[(Bug, &str, u64)] = &[
@@ -83,7 +83,7 @@ const MISSED_BY_EXPLORE: [&str; 2] = ["clock-set-back", "damaged-is-reported"];
 /// The first cell of a scenario.
 fn load(file: &str) -> Scenario {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(format!("{file}.toml"));
-    let cells = scenario::load(&path, &Vocabulary::default());
+    let cells = regatta_scenario::load(&path, &Vocabulary::default());
     let cells = cells.unwrap_or_else(|wrong| panic!("{}", wrong.render(false)));
     cells.into_iter().next().expect("a cell")
 }
@@ -131,7 +131,7 @@ fn the_model_sees_each_bug_in_the_file_that_explore_made_of_it() {
             continue;
         }
 
-        let cells = scenario::load(&file, &behaviours.vocabulary());
+        let cells = regatta_scenario::load(&file, &behaviours.vocabulary());
         let scenario = Arc::new(cells.unwrap_or_else(|wrong| panic!("{}", wrong.render(false))).remove(0));
         let seed = scenario.seed.expect("the seed is in it");
         let outcome = |planted| {
@@ -156,7 +156,7 @@ fn a_failure_under_twenty_random_faults_becomes_a_file_with_at_most_three() {
     let scenario = Arc::new(load(file));
     let options = RunOptions { seed, planted: Some(bug), ..RunOptions::default() };
     let mut told = 0;
-    let shrunk = shrink::shrink(&scenario, &options, RUNS, &mut |progress| {
+    let shrunk = shrink(&scenario, &options, RUNS, &mut |progress| {
         assert_eq!(progress.runs, told + 2, "each run is told, the first one with the second");
         told += 1;
     })
@@ -167,7 +167,8 @@ fn a_failure_under_twenty_random_faults_becomes_a_file_with_at_most_three() {
 
     // What comes out is a file like any other, and fails by itself with the same finding, and only with the bug.
     let text = shrunk.text("Made small.");
-    let small = scenario::load_str("small.toml", &text, &Vocabulary::default()).expect("no mistake in it");
+    let small =
+        regatta_scenario::load_str("small.toml", &text, &Vocabulary::default()).expect("no mistake in it");
     let small = Arc::new(small.into_iter().next().expect("a cell"));
     let options = RunOptions { seed: small.seed.expect("the seed is in it"), ..options };
     let report = run::run(small.clone(), World::Sim, &options);

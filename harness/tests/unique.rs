@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use regatta::cluster::{FencingToken, Quorum};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::run::{self, RunOptions};
-use regatta_harness::scenario::document::Outcome;
-use regatta_harness::scenario::{self, World};
+use regatta_scenario::World;
+use regatta_scenario::document::Outcome;
 
 /// Shapes of the network in one run.
 const PHASES: usize = 4;
@@ -46,7 +46,7 @@ fn run_seed(seed: u64) -> usize {
 
     let file = tempfile::Builder::new().suffix(".toml").tempfile().expect("a file");
     std::fs::write(file.path(), &text).expect("it is written");
-    let cells = scenario::load(file.path(), &behaviours.vocabulary());
+    let cells = regatta_scenario::load(file.path(), &behaviours.vocabulary());
     let scenario = cells.unwrap_or_else(|wrong| panic!("{}", wrong.render(false))).remove(0);
     let result =
         run::run(Arc::new(scenario), World::Sim, &RunOptions { seed, behaviours, ..RunOptions::default() });

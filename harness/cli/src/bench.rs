@@ -4,8 +4,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 
 use clap::Args;
-use regatta_harness::cli::Terminal;
-use regatta_harness::world::DockerOptions;
+use regatta_harness::internal::{DockerOptions, Terminal};
 use regatta_perf::Error;
 use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, UrlLoad, measure, store};
 use regatta_perf::results::{self, RunFolder};

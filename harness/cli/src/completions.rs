@@ -2,7 +2,7 @@
 
 use clap::{Args, Command};
 use clap_complete::Shell;
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_text::exit;
 
 /// Print a script with which a shell completes the commands and options.

@@ -1,8 +1,7 @@
 //! `regatta gate`: whether this build may replace another one.
 
 use clap::Args;
-use regatta_harness::cli::Terminal;
-use regatta_harness::world::DockerOptions;
+use regatta_harness::internal::{DockerOptions, Terminal};
 use regatta_perf::gate::{self, GateResult, Tier};
 use regatta_perf::profile::Profile;
 use regatta_perf::report::bencher::Measures;

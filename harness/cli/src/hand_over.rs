@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_perf::Error;
 use regatta_perf::suite::{self, Choice, Stop};
 use regatta_text::name_text;
@@ -51,7 +51,7 @@ pub(super) fn with_previous(
         return Err(to(suite, choice, &arguments));
     }
     let line = arguments.iter().take(1).cloned().chain(without_options(&arguments));
-    Ok(regatta_harness::cli::suite(line, terminal.behaviours, &terminal.command))
+    Ok(regatta_harness::internal::suite(line, terminal.behaviours, &terminal.command))
 }
 
 /// Replaces this process by the suite, with the same arguments. Returns only if that fails.

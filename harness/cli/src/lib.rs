@@ -2,7 +2,7 @@
 //!
 //! The command is for users. This library is internal, and any release may change its API.
 //!
-//! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
+//! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite; in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
 //! `new` writes a service to start from, and `init` adds a scenario to an existing project. `node`, `attach` and `top` come from
 //! [`regatta_console`], and `secret`, `ca` and `acl` from [`regatta_ctl`].
@@ -30,7 +30,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_ctl::{AclArgs, CaArgs, SecretArgs};
 use regatta_harness::behaviour::Behaviours;
-use regatta_harness::cli::EXIT_CODES;
+use regatta_harness::internal::EXIT_CODES;
 use regatta_perf::suite::{Choice, EXPLORE_PROFILE};
 
 /// Test and measure clusters with scenario files, look into running ones, and manage their certificates.
@@ -55,8 +55,8 @@ enum Verb {
     New(new::NewArgs),
     Init(init::InitArgs),
     #[command(flatten)]
-    Suite(regatta_harness::cli::Verb),
-    Explore(regatta_harness::cli::Explore),
+    Suite(regatta_harness::internal::Verb),
+    Explore(regatta_harness::internal::Explore),
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
     Linear(linear::LinearArgs),
@@ -84,7 +84,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
     regatta_model::install(&mut behaviours);
     behaviours.is_of_command = true;
 
-    regatta_harness::cli::main(arguments, &behaviours, "regatta", |cli: &Cli, terminal| {
+    regatta_harness::internal::main(arguments, &behaviours, "regatta", |cli: &Cli, terminal| {
         let result = match &cli.verb {
             Verb::Suite(verb) => {
                 let choice = cli.choice_with(verb.profile_to_build());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use regatta_console::arguments::path;
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_harness::linear::jepsen::{Log, ModelName, Options, Value};
 use regatta_harness::linear::{Isolation, STEPS_MAX, Verdict};
 use regatta_text::diagnostic::Diagnostics;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::Args;
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_text::{exit, name_text};
 
 use crate::source::{Source, SourceArgs};

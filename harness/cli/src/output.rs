@@ -4,7 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use regatta_harness::cli::{Output, Terminal};
+use regatta_console::output::Output;
+use regatta_harness::internal::Terminal;
 use regatta_perf::Error;
 use regatta_perf::bench::Benchmark;
 use regatta_perf::gate::GateResult;

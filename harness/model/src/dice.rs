@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use regatta_harness::scenario::random::Random;
+use regatta_scenario::random::Random;
 
 pub(crate) struct Dice(Random);
 

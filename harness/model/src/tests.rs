@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::run::{self, RunOptions, RunReport};
-use regatta_harness::scenario::document::Outcome;
-use regatta_harness::scenario::model::Action;
-use regatta_harness::scenario::{Scenario, World, load_str};
+use regatta_scenario::document::Outcome;
+use regatta_scenario::model::Action;
+use regatta_scenario::{Scenario, World, load_str};
 
 use crate::trace::Act;
 

@@ -18,5 +18,3 @@ mod verbs;
 pub use explore::Explore;
 pub use terminal::Terminal;
 pub use verbs::{EXIT_CODES, Verb, main, suite};
-
-pub use crate::report::output::Output;

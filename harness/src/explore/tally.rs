@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_node::instrument::declared_situations;
 use regatta_node::instrument::library_situations;
 use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
@@ -14,7 +15,7 @@ use regatta_scenario::document::{Finding, Outcome, WrongFile};
 use super::coverage::Coverage;
 use super::known;
 use super::source::Source;
-use crate::run::{RunReport, Signature, Undone, declared_situations, line_to_set_aside};
+use crate::run::{RunReport, Signature, Undone, line_to_set_aside};
 
 /// The most findings that are told apart. Runs with others are only counted.
 const FINDINGS_MAX: usize = 100;

@@ -33,20 +33,20 @@ const LATE_IN_DOCKER_AFTER: Duration = Duration::from_secs(60);
 
 /// A run to be made.
 #[derive(Debug, Clone)]
-pub struct Job {
+pub(crate) struct Job {
     /// The scenario.
-    pub scenario: Arc<Scenario>,
+    pub(crate) scenario: Arc<Scenario>,
     /// The world.
-    pub world: World,
+    pub(crate) world: World,
     /// The seed.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Whether to repeat a simulation that passes, or one with programs that fails, and to compare the digests.
-    pub twice: bool,
+    pub(crate) twice: bool,
 }
 
 /// The progress of many runs.
 #[derive(Debug)]
-pub enum Progress {
+pub(crate) enum Progress {
     /// The job with this index has started.
     Started(usize),
     /// It has ended.
@@ -121,7 +121,7 @@ impl Job {
 
     /// How many of `places` the run takes: all if it measures, so that nothing disturbs it.
     #[must_use]
-    pub fn weight(&self, places: usize) -> usize {
+    pub(crate) fn weight(&self, places: usize) -> usize {
         if !self.scenario.loads.is_empty() {
             places
         } else if self.world != World::Sim && self.scenario.nodes.len() >= HEAVY_NODES {
@@ -183,7 +183,12 @@ fn difference(one: &RunReport, other: &RunReport) -> String {
 /// Makes all runs in order, as many at the same time as fit into `places`, and reports the progress of each.
 /// None starts once `report` has returned `false`, or the options ask to stop. A run that does not end then is reported
 /// without its result.
-pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: impl FnMut(Progress) -> bool) {
+pub(crate) fn run_all(
+    jobs: &[Job],
+    places: usize,
+    options: &RunOptions,
+    mut report: impl FnMut(Progress) -> bool,
+) {
     let places = places.max(1);
     let (done, ended) = channel();
     let mut waiting: VecDeque<(usize, &Job)> = jobs.iter().enumerate().collect();

@@ -1,9 +1,12 @@
-//! One run of a scenario, and many.
+//! Runs a scenario from a program, without a [suite](crate::suite()).
 //!
-//! A run has three parts, which share a `Session`: the `ScenarioRunner` does the steps and runs the loads,
-//! the `FaultInjector` starts and ends faults, and the `Monitor` observes the cluster and judges
-//! expectations. The result is a [`RunReport`]. The calling thread watches the run, and gives it up if it stands still.
+//! [`load_str`] reads a scenario, and [`run`] plays it in a [`World`] and returns a [`RunReport`]. The
+//! [crate's documentation](crate) has an example.
 
+// A run has three parts, which share a `Session`: the `ScenarioRunner` does the steps and runs the loads, the `FaultInjector`
+// starts and ends faults, and the `Monitor` observes the cluster and judges expectations. The calling thread watches the run,
+// and gives it up if it stands still.
+//
 // Each folder uses only those after it: `bugs`; `play` and `apart`; `verdict`; `observe` and `inject`; `session`.
 mod apart;
 mod bugs;
@@ -23,16 +26,15 @@ mod tests;
 mod verdict;
 mod watchdog;
 
-pub(crate) use bugs::{Signature, line_to_set_aside};
-pub use many::{Job, Progress, run_all};
-pub(crate) use many::{panic_text, simulate_if_asked};
-pub(crate) use observe::live;
-pub use play::{END, find_step};
-pub(crate) use play::{STANDSTILL_MIN, break_at};
-pub use session::{Breakpoint, Moment, RunOptions};
-pub(crate) use session::{FaultOrigin, FaultRecord, Remark, RemarkKind, StepOutcome};
+pub use regatta_scenario::document::Outcome;
+pub use regatta_scenario::{World, load_str};
+pub use session::RunOptions;
 pub use single::run;
-pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, body_checks, finding_about};
 pub use verdict::{RunReport, RunResult};
 
-pub use regatta_node::instrument::{Situation, declared_situations};
+pub(crate) use bugs::{Signature, line_to_set_aside};
+pub(crate) use many::{Job, Progress, panic_text, run_all, simulate_if_asked};
+pub(crate) use observe::live;
+pub(crate) use play::{END, STANDSTILL_MIN, break_at};
+pub(crate) use session::{FaultOrigin, FaultRecord, Remark, RemarkKind, StepOutcome};
+pub(crate) use verdict::{Artifacts, COMMAND, Skip, Undone, body_checks, finding_about};

@@ -17,5 +17,6 @@ mod same;
 mod search;
 
 pub(crate) use reduce::runs_default;
-pub use reduce::{RUNS_DEFAULT, ShrinkError, Shrunk, shrink};
-pub use search::{Ended, Progress, Size};
+pub use reduce::shrink;
+pub(crate) use reduce::{ShrinkError, Shrunk};
+pub(crate) use search::{Ended, Progress, Size};

@@ -15,7 +15,7 @@ use super::search::{Ended, Progress, Search, Size};
 use crate::run::{FaultOrigin, Job, RunOptions, RunReport, STANDSTILL_MIN};
 
 /// The most runs of a search by default.
-pub const RUNS_DEFAULT: usize = 1000;
+const RUNS_DEFAULT: usize = 1000;
 /// The same in real time, where a run takes about as long as a thousand simulated ones.
 const REAL_RUNS_DEFAULT: usize = 12;
 /// How often a run in real time is tried before it counts as one that does not fail.

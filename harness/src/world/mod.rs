@@ -34,11 +34,11 @@ mod support;
 
 pub(crate) use cluster::{Cluster, Condition, KeptNode, Standing, index_of};
 pub(crate) use deadlock::unless_deadlocked;
-pub(crate) use docker::DockerRun;
-pub use docker::{DockerOptions, HostClock};
-pub use previous::{PreviousBuild, PreviousBuildError};
+pub use docker::DockerOptions;
+pub(crate) use docker::{DockerRun, HostClock};
+pub(crate) use previous::PreviousBuild;
 pub(crate) use reach::Reach;
-pub use support::unsupported;
 pub(crate) use support::{
-    NO_SOCKETS, URL_NOT_NAMED, cannot_run_programs, lacking_faults, lacks_sockets, needs_linux, runs_programs,
+    NO_SOCKETS, URL_NOT_NAMED, cannot_run_programs, lacking_faults, lacks_sockets, needs_linux,
+    runs_programs, unsupported,
 };

@@ -16,17 +16,7 @@ use regatta_os::platform;
 use regatta_text::name_text;
 use thiserror::Error;
 
-/// The program of an earlier build, for nodes with `build = "previous"`. Set it as
-/// [`RunOptions::previous`](crate::run::RunOptions::previous).
-///
-/// ```no_run
-/// use regatta_harness::run::RunOptions;
-/// use regatta_harness::world::PreviousBuild;
-///
-/// let previous = Some(PreviousBuild::open("released/scenarios")?);
-/// let options = RunOptions { previous, ..RunOptions::default() };
-/// # Ok::<(), regatta_harness::world::PreviousBuildError>(())
-/// ```
+/// The program of an earlier build, for nodes with `build = "previous"`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PreviousBuild {
     /// An absolute path.
@@ -36,8 +26,7 @@ pub struct PreviousBuild {
 
 /// Why a program cannot be the previous build. No node was started.
 #[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum PreviousBuildError {
+pub(crate) enum PreviousBuildError {
     /// The operating system does not start it.
     #[error("it cannot be started: {0}")]
     Start(#[from] io::Error),
@@ -61,7 +50,7 @@ impl PreviousBuild {
     ///
     /// # Errors
     /// This harness cannot control it.
-    pub fn open(program: impl AsRef<Path>) -> Result<Self, PreviousBuildError> {
+    pub(crate) fn open(program: impl AsRef<Path>) -> Result<Self, PreviousBuildError> {
         let program = std::path::absolute(program)?;
         match ask_version(&program)? {
             Some(VERSION) => Ok(Self { program, commit: None }),
@@ -72,19 +61,19 @@ impl PreviousBuild {
 
     /// Notes the commit that it was built from. Reports then name that, and not the program.
     #[must_use]
-    pub fn of_commit(self, commit: impl Into<String>) -> Self {
+    pub(crate) fn of_commit(self, commit: impl Into<String>) -> Self {
         Self { commit: Some(commit.into()), ..self }
     }
 
     /// The absolute path of its program.
     #[must_use]
-    pub fn program(&self) -> &Path {
+    pub(crate) fn program(&self) -> &Path {
         &self.program
     }
 
     /// The commit that it was built from, if that is known.
     #[must_use]
-    pub fn commit(&self) -> Option<&str> {
+    pub(crate) fn commit(&self) -> Option<&str> {
         self.commit.as_deref()
     }
 

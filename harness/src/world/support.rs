@@ -7,7 +7,7 @@ use regatta_scenario::{Capability, Scenario, Words, World};
 
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]
-pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
+pub(crate) fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     let is_missing = |need: &Capability| {
         !supports(scenario, world, *need) || needs_simulated_disk(*need) && !linked::HAS_SOCKETS
     };

@@ -24,7 +24,7 @@ use std::io;
 use std::path::Path;
 
 use clap::Args;
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_perf::suite::Choice;
 use regatta_text::{exit, indented, name_text, plural};
 

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_scenario::Vocabulary;
 use regatta_scenario::secrets::{names_credential, passwords_in};
 use regatta_text::{exit, files, name_text};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fmt, fs};
 
-use regatta_harness::cli::Terminal;
+use regatta_harness::internal::Terminal;
 use regatta_text::{files, name_text};
 
 /// A workspace with a lock file, before it depends on the harness.

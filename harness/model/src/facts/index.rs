@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use regatta::{Incarnation, Pid};
 use regatta_harness::history::{EventKind, FinishedRun, Violation};
-use regatta_harness::scenario::model::{FaultKind, NodeFault};
+use regatta_scenario::model::{FaultKind, NodeFault};
 
 use super::network::{Network, Traffic, span_of};
 use super::node::{Node, PeerEvent};

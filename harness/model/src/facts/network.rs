@@ -1,7 +1,7 @@
 //! The network of the file, and when each path was disturbed by a fault.
 
 use regatta_harness::history::{AppliedFault, FinishedRun};
-use regatta_harness::scenario::model::{Effect, FaultKind, NodeFault};
+use regatta_scenario::model::{Effect, FaultKind, NodeFault};
 
 use super::node::Node;
 use super::time::{MS, NEVER, SECOND, Span, Time, clear_after};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use regatta::{Incarnation, Pid};
-use regatta_harness::scenario::model;
+use regatta_scenario::model;
 
 use super::time::{MOMENT, NEVER, SECOND, Span, Time, Timeline, clear_after, clear_before};
 use crate::trace::{Change, Counters, Evidence, Group, Meter, Owner, Sight, View};

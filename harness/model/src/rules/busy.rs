@@ -4,7 +4,7 @@
 //! the figures of the promise.
 
 use regatta::Pid;
-use regatta_harness::scenario::model::{Effect, FaultKind, NodeFault};
+use regatta_scenario::model::{Effect, FaultKind, NodeFault};
 
 use super::{Rule, Verdict, addresses};
 use crate::facts::{Facts, MS, Node, Op, SECOND, Span, Time, shown};

@@ -1,6 +1,6 @@
 //! Confirmed names and unique processes: never two holders, and one whenever a majority allows it.
 
-use regatta_harness::scenario::model::NodeFault;
+use regatta_scenario::model::NodeFault;
 
 use super::claims::{self, Claim};
 use super::{Rule, Verdict};

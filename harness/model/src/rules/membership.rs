@@ -1,6 +1,6 @@
 //! Nodes and connections: the events of a node, connecting, and reconnecting.
 
-use regatta_harness::scenario::model::{Connect, NodeFault};
+use regatta_scenario::model::{Connect, NodeFault};
 
 use super::{Rule, Verdict};
 use crate::facts::{Facts, Node, SECOND, Span, Time, shown};

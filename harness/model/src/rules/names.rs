@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use regatta::Pid;
-use regatta_harness::scenario::model::NodeFault;
+use regatta_scenario::model::NodeFault;
 
 use super::claims::{self, Claim};
 use super::{Rule, Verdict, ends};

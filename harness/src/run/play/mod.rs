@@ -18,7 +18,7 @@ mod turns;
 mod upgrade;
 mod usage;
 
+pub(crate) use prompt::END;
 pub(crate) use prompt::break_at;
-pub use prompt::{END, find_step};
 pub(crate) use runner::ScenarioRunner;
 pub(crate) use standstill::STANDSTILL_MIN;

@@ -33,7 +33,7 @@ use crate::run::session::{
 use crate::world::runs_programs;
 
 /// The name of the breakpoint after the last step.
-pub const END: &str = "end";
+pub(crate) const END: &str = "end";
 
 /// The commands for runs, with their arguments, and what each does.
 const COMMANDS: [(&str, &str, &str); 9] = [
@@ -52,7 +52,7 @@ const COMMANDS: [(&str, &str, &str); 9] = [
 ///
 /// # Errors
 /// If there is no such step, with the nearest id.
-pub fn find_step(scenario: &Scenario, wanted: &str) -> Result<usize, String> {
+fn find_step(scenario: &Scenario, wanted: &str) -> Result<usize, String> {
     let (steps, count) = (&scenario.steps, scenario.steps.len());
     let by_id = steps.iter().position(|step| step.id.as_deref() == Some(wanted));
     let by_number =

@@ -12,9 +12,10 @@ mod step;
 
 pub(crate) use error::StepError;
 pub(crate) use faults::{FaultOrigin, FaultRecord};
-pub use moment::Moment;
+pub(crate) use moment::Moment;
 pub(crate) use moment::{condition_ids, explained};
-pub use options::{Breakpoint, RunOptions};
+pub(crate) use options::Breakpoint;
+pub use options::RunOptions;
 pub(crate) use remark::{Remark, RemarkKind};
 pub(crate) use state::{Session, step_at};
 pub(crate) use step::{StepOutcome, StepState};

@@ -13,7 +13,7 @@ use crate::world::{DockerOptions, PreviousBuild};
 
 /// The choices of a run.
 ///
-/// Later releases may add fields. Name those that you need, and take the others from the default:
+/// It has further fields, which are internal. Name those that you need, and take the others from the default:
 ///
 /// ```
 /// use regatta_harness::run::RunOptions;
@@ -39,11 +39,14 @@ pub struct RunOptions {
     /// The program that becomes a node in the worlds `process` and `docker`. Default: this program.
     pub node_program: Option<PathBuf>,
     /// The hosts and the base image of the world `docker`, and whether its nodes are kept.
+    #[doc(hidden)]
     pub docker: DockerOptions,
     /// The program of nodes on the previous build. Default: that of all other nodes.
+    #[doc(hidden)]
     pub previous: Option<PreviousBuild>,
     /// A bug to put into the runtime, in the world `sim`.
     #[cfg(feature = "planted")]
+    #[doc(hidden)]
     pub planted: Option<regatta::planted::Bug>,
     /// How many times longer the time limits are in real time, also that of a simulation that stands still. Default: once.
     pub time_factor: Option<NonZeroU32>,
@@ -51,13 +54,17 @@ pub struct RunOptions {
     /// its checkers. Default: the scenario's `timeout`, and at least 5 s.
     pub standstill_max: Option<Duration>,
     /// Where the run stops for commands. It has no timeout then.
+    #[doc(hidden)]
     pub breakpoint: Option<Breakpoint>,
     /// With a `breakpoint`: the run stops at this moment, and not before the step. A simulation then keeps its timeout.
+    #[doc(hidden)]
     pub moment: Option<Moment>,
     /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard
     /// input. It has no timeout then, and cannot be simulated.
+    #[doc(hidden)]
     pub turns: Option<Arc<std::fs::File>>,
     /// Where the run writes its [frames](regatta_scenario::document::live).
+    #[doc(hidden)]
     pub live: Option<Arc<std::fs::File>>,
     /// Becomes `true` when the run has to stop.
     pub stop: Option<watch::Receiver<bool>>,

@@ -29,13 +29,13 @@ pub struct RunReport {
     /// The seed of all random choices.
     pub seed: u64,
     /// The name of the bug that was planted in the runtime.
-    pub planted: Option<&'static str>,
+    pub(crate) planted: Option<&'static str>,
     /// How many times longer the time limits were, if not once.
-    pub time_factor: Option<NonZeroU32>,
+    pub(crate) time_factor: Option<NonZeroU32>,
     /// The previous build, if the run had one and its scenario uses it.
-    pub previous: Option<PreviousBuild>,
+    pub(crate) previous: Option<PreviousBuild>,
     /// The command that runs this scenario.
-    pub command: Arc<str>,
+    pub(crate) command: Arc<str>,
     /// That of the worst finding, in the order of the exit codes.
     pub outcome: Outcome,
     /// How long the run took.
@@ -55,7 +55,7 @@ pub struct RunReport {
     /// What to type to reach and to end them, each with a label.
     pub(crate) kept_commands: Vec<(String, String)>,
     /// The folder to which its artifacts were written.
-    pub folder: Option<PathBuf>,
+    pub(crate) folder: Option<PathBuf>,
 }
 
 /// What the key `known` explains of a run.

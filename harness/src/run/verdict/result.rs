@@ -25,17 +25,17 @@ pub struct RunResult {
     /// The figures of the loads, by id, in the order of the file.
     pub figures: Vec<(String, Figures)>,
     /// Failure-detector quality.
-    pub detection: Detection,
+    pub(crate) detection: Detection,
     /// When loads ran and faults were active.
-    pub timeline: Timeline,
+    pub(crate) timeline: Timeline,
     /// The first processes that ended abnormally, in order of time.
-    pub exits: Vec<ProcessExit>,
+    pub(crate) exits: Vec<ProcessExit>,
     /// How many more did.
-    pub exits_left_out: u64,
+    pub(crate) exits_left_out: u64,
     /// If the run did not pass: the processes that waited long for a reply, deadlocks first.
-    pub waits: Vec<ProcessWait>,
+    pub(crate) waits: Vec<ProcessWait>,
     /// Snapshot files that were accepted.
-    pub accepted: Vec<String>,
+    pub(crate) accepted: Vec<String>,
     /// Each `sometimes!` that was evaluated, and whether it ever held.
     pub(crate) situations: BTreeMap<String, bool>,
     /// In `sim` and `inproc`: how often each fault point has fired.

@@ -15,14 +15,13 @@ pub(super) const ROUND_TRIPS: usize = 32;
 
 /// The clock of a host, as measured at the start of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct HostClock {
+pub(crate) struct HostClock {
     /// The host's Docker context.
-    pub host: String,
+    pub(crate) host: String,
     /// How far its wall clock is ahead of the harness's, in nanoseconds; negative if it is behind.
-    pub offset_ns: i64,
+    pub(crate) offset_ns: i64,
     /// By how much the offset may be wrong in either direction. So may the times of the events on that host.
-    pub error: Duration,
+    pub(crate) error: Duration,
     /// How far its monotonic clock is ahead, which gives events their times.
     pub(super) monotonic_offset_ns: i64,
 }

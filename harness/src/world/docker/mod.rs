@@ -31,6 +31,6 @@ mod options;
 mod owner;
 mod run;
 
-pub use clock::HostClock;
+pub(crate) use clock::HostClock;
 pub use options::DockerOptions;
 pub(crate) use run::DockerRun;

@@ -6,17 +6,8 @@ use regatta_scenario::document::Machine;
 use super::hosts;
 
 /// The choices of the world `docker`.
-///
-/// ```
-/// use regatta_harness::run::RunOptions;
-///
-/// let mut options = RunOptions::default();
-/// options.docker.hosts = vec!["east".to_owned(), "west".to_owned()];
-/// assert_eq!(options.docker.arguments(), ["--hosts=east,west"]);
-/// ```
 #[derive(Debug, Clone, Default, Args)]
 #[command(about = None, long_about = None)]
-#[non_exhaustive]
 pub struct DockerOptions {
     /// Place the nodes on these Docker contexts in turn; several must be in one swarm [default: the current context].
     #[arg(long, value_name = "CONTEXT,…", value_delimiter = ',', value_parser = name, help_heading = "Containers")]
@@ -61,4 +52,15 @@ fn name(text: &str) -> Result<String, &'static str> {
         return Err("expected a name without spaces or line breaks");
     }
     Ok(name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_hosts_are_one_argument() {
+        let options = DockerOptions { hosts: vec!["east".into(), "west".into()], ..DockerOptions::default() };
+        assert_eq!(options.arguments(), ["--hosts=east,west"]);
+    }
 }

@@ -9,6 +9,8 @@ use regatta_scenario::document::format::FormatError;
 use regatta_scenario::{DiscoverError, exit};
 use thiserror::Error;
 
+use crate::suite::{self, Program};
+
 /// Why a benchmark, gate or self-test has no result.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -57,6 +59,16 @@ impl From<String> for Error {
     }
 }
 
+impl From<suite::Error> for Error {
+    fn from(error: suite::Error) -> Self {
+        match error {
+            suite::Error::Usage(why) => Self::Usage(why),
+            suite::Error::Interrupted => TrialError::Interrupted.into(),
+            suite::Error::Io(error) => Self::Io(error),
+        }
+    }
+}
+
 /// Why a trial has no figures.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -97,6 +109,18 @@ pub enum TrialError {
 }
 
 impl TrialError {
+    /// Adds with which files the trial has run.
+    pub(crate) fn locate(mut self, program: &Program) -> Self {
+        if let Self::Failed { detail, .. } | Self::NoResults { detail, .. } = &mut self {
+            *detail += if program.is_in_base() {
+                " (in the base, which has only the files of its commit and what a process's `build` makes of them)"
+            } else {
+                " (in the working tree)"
+            };
+        }
+        self
+    }
+
     /// The exit code of the cause. It compares bytes, because a `const fn` cannot compare strings.
     const fn exit_code(&self) -> u8 {
         match self {

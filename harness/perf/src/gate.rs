@@ -220,7 +220,7 @@ pub fn run_within(
     };
     let suite = &suite;
 
-    let origin = suite.origin();
+    let origin = Origin::of(suite);
     let self_test = SelfTest::stored(results, &origin.machine);
     let exact =
         if plan.runs(Tier::Exact) { check_exact(suite, results, plan, progress)? } else { Vec::new() };

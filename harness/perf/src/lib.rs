@@ -72,7 +72,6 @@ mod credentials;
 mod error;
 mod explain;
 pub mod gate;
-mod platform;
 pub mod profile;
 pub mod report;
 pub mod results;

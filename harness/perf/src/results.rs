@@ -18,6 +18,7 @@ use time::OffsetDateTime;
 
 use crate::credentials;
 use crate::error::Error;
+use crate::suite::Suite;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
 pub trait Document: Serialize + DeserializeOwned {
@@ -43,6 +44,12 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Where the figures of a suite come from.
+    #[must_use]
+    pub fn of(suite: &Suite) -> Self {
+        Self { program: suite.program.id().to_owned(), machine: suite.info.machine.clone(), ..Self::now() }
+    }
+
     /// This program, here and now.
     #[must_use]
     pub fn now() -> Self {

@@ -11,7 +11,7 @@ use regatta_scenario::{self as scenario, BuildCommand, Scenario, Vocabulary, Wor
 use super::Benchmark;
 use super::merge::merge;
 use crate::error::{Error, TrialError};
-use crate::results::{Document, scenario_name, unix_s};
+use crate::results::{Document, Origin, scenario_name, unix_s};
 use crate::suite::Suite;
 use crate::tiers::check_not_simulated;
 use crate::trial::arm::figures_of;
@@ -123,7 +123,7 @@ pub(super) fn measure_named(
     let benchmark = Benchmark {
         schema: Benchmark::SCHEMA.to_owned(),
         name: String::new(),
-        origin: suite.origin(),
+        origin: Origin::of(suite),
         health: monitor.health(),
         rounds: plan.rounds,
         seed: plan.seed,

@@ -11,7 +11,7 @@ use super::log::{Decision, Evidence, Log, Slowdown};
 use super::slowdown::{CountedScenario, MessageTime, Target};
 use super::{AllSelfTests, Decisions, MetricSelfTest, Plan, SelfTest, SlowdownResult, decisions};
 use crate::error::{Error, TrialError};
-use crate::results::Document;
+use crate::results::{Document, Origin};
 use crate::stats::median;
 use crate::suite::Suite;
 use crate::tiers::counters::Counter;
@@ -80,7 +80,7 @@ pub fn run_logged(
     let counted = tester.counted.iter().map(|(metric, _)| summary(metric, Some(COUNT_SLOWDOWN), &log));
     let test = SelfTest {
         schema: SelfTest::SCHEMA.to_owned(),
-        origin: suite.origin(),
+        origin: Origin::of(suite),
         metrics: paired.chain(counted).collect(),
         plan: Plan { blocks: method.blocks, ..plan.clone() },
         identical: identical(false),

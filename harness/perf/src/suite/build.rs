@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::dependencies::Dependencies;
+use super::error::Error;
 use super::{EXPLORE_PROFILE, Sharing, Stop, Target, child};
-use crate::error::Error;
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
 pub(super) fn cargo(folder: &Path) -> Command {

@@ -9,8 +9,8 @@ use std::thread;
 use regatta_text::{files, name_text};
 use tempfile::TempDir;
 
+use super::error::Error;
 use super::{Stop, child};
-use crate::error::{Error, TrialError};
 
 /// A working tree at one commit. Other gates wait for it until this is dropped.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Checkout {
         while let Err(error) = lock.try_lock() {
             match error {
                 TryLockError::Error(error) => return Err(error.into()),
-                TryLockError::WouldBlock if stop.is_stopped() => return Err(TrialError::Interrupted.into()),
+                TryLockError::WouldBlock if stop.is_stopped() => return Err(Error::Interrupted),
                 TryLockError::WouldBlock => thread::sleep(child::STOPS_WITHIN),
             }
         }

@@ -11,9 +11,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::Stop;
-use crate::error::{Error, TrialError};
-use crate::platform;
+use super::error::Error;
+use super::{Stop, processes};
 
 /// How soon a wait ends after an interruption.
 pub(crate) const STOPS_WITHIN: Duration = Duration::from_millis(100);
@@ -43,7 +42,7 @@ pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error
             Err(RecvTimeoutError::Timeout) if !stop.is_stopped() => {}
             Err(_) => {
                 end(&mut child);
-                return Err(TrialError::Interrupted.into());
+                return Err(Error::Interrupted);
             }
         }
     };
@@ -51,13 +50,13 @@ pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error
     // Ctrl-C may end the program before this one has noted it.
     let status = child.wait()?;
     if stop.is_stopped() || status.signal() == Some(Signal::INT.as_raw()) {
-        return Err(TrialError::Interrupted.into());
+        return Err(Error::Interrupted);
     }
     Ok(Output { status, stdout, stderr: messages.join().expect("reading does not panic")? })
 }
 
 /// As [`Command::status`], whose result this returns unless the measurement is interrupted.
-pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, TrialError> {
+pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, Error> {
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => return Ok(Err(error)),
@@ -69,7 +68,7 @@ pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<Ex
             || matches!(&ended, Some(Ok(status)) if status.signal() == Some(Signal::INT.as_raw()))
         {
             end(&mut child);
-            return Err(TrialError::Interrupted);
+            return Err(Error::Interrupted);
         }
         match ended {
             Some(ended) => return Ok(ended),
@@ -99,7 +98,7 @@ pub(crate) fn end(child: &mut Child) {
 
 /// A process and its descendants, parents first.
 fn family(ancestor: Pid) -> Vec<Pid> {
-    let all = platform::parents();
+    let all = processes::parents();
     let mut family = vec![ancestor];
     let mut next = 0;
     while let Some(&member) = family.get(next) {

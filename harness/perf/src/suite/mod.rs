@@ -14,16 +14,19 @@
 // | `previous` | keeps such a build for a run with two builds |
 // | `outside` | path dependencies that lead out of the repository |
 // | `child` | ends the programs that it has started when it is interrupted |
+// | `processes` | lists the processes of the machine for that |
 // | `program` | a copy of the built program, which no later build changes |
 
 mod build;
 mod checkout;
 pub(crate) mod child;
 mod dependencies;
+mod error;
 mod optimised;
 mod outside;
 mod preemption;
 mod previous;
+mod processes;
 mod program;
 mod project;
 mod revision;
@@ -39,6 +42,7 @@ use regatta_scenario::{Scenario, World};
 use checkout::Checkout;
 pub(crate) use checkout::text_at;
 use dependencies::Dependencies;
+pub use error::Error;
 pub use optimised::EXPLORE_PROFILE;
 pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
@@ -46,9 +50,6 @@ pub use project::Choice;
 pub(crate) use project::no_suite;
 use project::{Sharing, Target};
 pub(crate) use revision::Base;
-
-use crate::error::{Error, TrialError};
-use crate::results::Origin;
 
 /// The suite of this project, as built now.
 #[derive(Debug, Clone)]
@@ -105,7 +106,7 @@ pub fn of_project_unless(choice: &Choice, listen: impl FnOnce() -> Stop) -> Resu
     // The test of another kind would take the verb for the name of a test, run none, and pass.
     program::info(command())?;
     if stop.is_stopped() {
-        return Err(TrialError::Interrupted.into());
+        return Err(Error::Interrupted);
     }
     Ok(Some(command()))
 }
@@ -257,12 +258,6 @@ impl Suite {
             Source::Target(target) => Ok(Some(target.clone())),
             Source::ThisProgram | Source::Given => Target::command(),
         }
-    }
-
-    /// Where the figures of this suite come from.
-    #[must_use]
-    pub fn origin(&self) -> Origin {
-        Origin { program: self.program.id().to_owned(), machine: self.info.machine.clone(), ..Origin::now() }
     }
 }
 

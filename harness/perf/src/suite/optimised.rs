@@ -7,8 +7,8 @@ use std::process::Stdio;
 
 use toml::{Table, Value};
 
+use super::error::Error;
 use super::{Stop, Target, build, child};
-use crate::error::Error;
 
 /// The name of that profile. A project's own profile of this name is used as it is.
 pub const EXPLORE_PROFILE: &str = "explore";

@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 
 use toml::{Table, Value};
 
-use crate::error::Error;
+use super::error::Error;
 
 /// Makes the paths in a manifest absolute that lead out of the repository `root`. `tree` is another working tree of it, and
 /// `manifest` a file there, relative to it.

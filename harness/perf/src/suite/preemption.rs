@@ -13,8 +13,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use super::error::Error;
 use super::{EXPLORE_PROFILE, Stop, Target, build, child};
-use crate::error::Error;
 
 /// No one would choose this number. Cargo does not see the flags, so a change of those needs another number.
 const MARK: u32 = 127;

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::dependencies::Dependencies;
+use super::error::Error;
 use super::project::no_suite;
 use super::{Base, Choice, PROFILE, Stop, Target};
-use crate::error::Error;
 
 /// A suite that was built from a commit.
 #[derive(Debug, Clone)]

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::checkout::Checkout;
 use super::child;
-use crate::error::{Error, TrialError};
+use super::error::Error;
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";
@@ -101,21 +101,14 @@ impl Program {
         Ok(Self { files: Some(Files { project, here, _checkout: checkout.clone() }), ..self.clone() })
     }
 
-    /// The words ` in the base` for messages; empty in the user's working tree.
-    pub(crate) const fn place(&self) -> &'static str {
-        if self.files.is_some() { " in the base" } else { "" }
+    /// Whether it runs with the files of a commit, and not with those of the user's working tree.
+    pub(crate) const fn is_in_base(&self) -> bool {
+        self.files.is_some()
     }
 
-    /// Adds to the error of a trial with which files it has run.
-    pub(crate) fn locate(&self, mut error: TrialError) -> TrialError {
-        if let TrialError::Failed { detail, .. } | TrialError::NoResults { detail, .. } = &mut error {
-            *detail += if self.files.is_some() {
-                " (in the base, which has only the files of its commit and what a process's `build` makes of them)"
-            } else {
-                " (in the working tree)"
-            };
-        }
-        error
+    /// The words ` in the base` for messages; empty in the user's working tree.
+    pub(crate) const fn place(&self) -> &'static str {
+        if self.is_in_base() { " in the base" } else { "" }
     }
 
     /// Builds a program of a scenario from the files that this runs with.

@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::error::Error;
+use super::error::Error;
 
 /// The suite of a package that names no other.
 const SUITE: &str = "scenarios";

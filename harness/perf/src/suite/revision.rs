@@ -20,8 +20,8 @@ use regatta_text::name_text;
 
 use super::checkout::{Checkout, git};
 use super::dependencies::Dependencies;
+use super::error::Error;
 use super::{Program, Stop, Target, outside};
-use crate::error::{Error, TrialError};
 
 /// The suite at another revision.
 #[derive(Debug, Clone)]
@@ -76,7 +76,7 @@ impl Target {
         // Cargo builds what could not be copied.
         let _only_saves_time = compiled.copy_to(&base.build_folder, root);
         let built = base.build(profile, stop).map_err(|error| match error {
-            Error::Trial(TrialError::Interrupted) => error,
+            Error::Interrupted => error,
             _ => failed(error.to_string()),
         })?;
 

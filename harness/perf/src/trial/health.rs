@@ -8,7 +8,6 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 
 use super::quota::Throttling;
-use crate::platform;
 
 /// The share of stolen processor time above which figures are not trusted.
 const STEAL_MAX: f64 = 0.05;
@@ -84,7 +83,7 @@ impl HealthMonitor {
 
 /// Since the machine started: processor time, how much of it was idle and how much stolen, in ticks; datagrams dropped.
 fn counters() -> [u64; 4] {
-    let stat = platform::counters("stat");
+    let stat = read_proc("stat");
     // The first line: user, nice, system, idle, iowait, irq, softirq, steal, and others that are part of these.
     let ticks = stat.lines().next().unwrap_or_default().split_whitespace().skip(1).take(8);
     let ticks: Vec<u64> = ticks.filter_map(|tick| tick.parse().ok()).collect();
@@ -94,9 +93,19 @@ fn counters() -> [u64; 4] {
 
 /// `RcvbufErrors` of `/proc/net/snmp`.
 fn udp_errors() -> u64 {
-    let snmp = platform::counters("net/snmp");
+    let snmp = read_proc("net/snmp");
     let mut lines = snmp.lines().filter(|line| line.starts_with("Udp:"));
     let (Some(names), Some(values)) = (lines.next(), lines.next()) else { return 0 };
     let column = names.split_whitespace().position(|name| name == "RcvbufErrors");
     column.and_then(|column| values.split_whitespace().nth(column)?.parse().ok()).unwrap_or(0)
+}
+
+/// A file of `/proc` with counters of the machine; empty if there is none.
+fn read_proc(name: &str) -> String {
+    let has_proc = cfg!(all(target_os = "linux", not(regatta_portable)));
+    if has_proc {
+        std::fs::read_to_string(format!("/proc/{name}")).unwrap_or_default()
+    } else {
+        String::new()
+    }
 }

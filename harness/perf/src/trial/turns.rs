@@ -56,7 +56,7 @@ pub(crate) fn run<const N: usize>(
     let mut figures = std::array::from_fn(|_| NamedFigures::new());
     for (index, trial) in order.into_iter().zip(trials) {
         let measured = trial.results().and_then(|results| figures_of(&results[0]));
-        figures[index] = measured.map_err(|error| arms[index].program.locate(error))?;
+        figures[index] = measured.map_err(|error| error.locate(&arms[index].program))?;
     }
     Ok(figures)
 }

@@ -1,4 +1,4 @@
-//! What Linux tells in `/proc`, and other systems in another way or not at all. `--cfg regatta_portable` does without it on Linux too.
+//! Lists the processes of the machine: from `/proc` on Linux, and by `ps` elsewhere or with `--cfg regatta_portable`.
 
 use std::process::Command;
 use std::{fs, io};
@@ -7,13 +7,8 @@ use rustix::process::Pid;
 
 const HAS_PROC: bool = cfg!(all(target_os = "linux", not(regatta_portable)));
 
-/// A file of `/proc` with counters of the machine; empty if there is none.
-pub(crate) fn counters(name: &str) -> String {
-    if HAS_PROC { fs::read_to_string(format!("/proc/{name}")).unwrap_or_default() } else { String::new() }
-}
-
 /// Each process with its parent; none if the system does not tell.
-pub(crate) fn parents() -> Vec<(Pid, Pid)> {
+pub(super) fn parents() -> Vec<(Pid, Pid)> {
     if HAS_PROC { parents_in_proc() } else { parents_by_ps() }
 }
 

@@ -8,9 +8,9 @@ use regatta_harness::internal::{DockerOptions, Terminal};
 use regatta_perf::Error;
 use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, UrlLoad, measure, store};
 use regatta_perf::results::{self, RunFolder};
-use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_scenario::World;
 use regatta_scenario::document::{Machine, revision};
+use regatta_suite::{Choice, Stop, Suite};
 use regatta_text::exit;
 
 use super::output::{Outputs, Progress, Shown, keep};

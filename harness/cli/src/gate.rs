@@ -7,9 +7,9 @@ use regatta_perf::profile::Profile;
 use regatta_perf::report::bencher::Measures;
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::self_test::SelfTest;
-use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_perf::tiers::method::TimeLimit;
 use regatta_perf::{Error, self_test};
+use regatta_suite::{Choice, Stop, Suite};
 
 use super::output::{Outputs, Progress, Shown, keep};
 

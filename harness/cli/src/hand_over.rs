@@ -6,7 +6,7 @@ use std::process::Command;
 
 use regatta_harness::internal::Terminal;
 use regatta_perf::Error;
-use regatta_perf::suite::{self, Choice, Stop};
+use regatta_suite::{Choice, Stop};
 use regatta_text::name_text;
 use regatta_text::shell::quoted;
 
@@ -22,7 +22,7 @@ pub(super) fn to_suite(
     arguments: &[OsString],
     terminal: &Terminal<'_>,
 ) -> Result<(), Error> {
-    match suite::of_project_unless(choice, || Stop::new(terminal.interruption()))? {
+    match regatta_suite::of_project_unless(choice, || Stop::new(terminal.interruption()))? {
         Some(suite) => Err(to(suite, choice, arguments)),
         None => Ok(()),
     }
@@ -37,9 +37,9 @@ pub(super) fn with_previous(
     terminal: &mut Terminal<'_>,
 ) -> Result<u8, Error> {
     let stop = Stop::new(terminal.interruption());
-    let suite = suite::of_project_unless(choice, || stop.clone())?;
+    let suite = regatta_suite::of_project_unless(choice, || stop.clone())?;
     writeln!(terminal.err, "building {} as the previous build", name_text(revision));
-    let previous = suite::build_previous(choice, revision, &stop)?;
+    let previous = regatta_suite::build_previous(choice, revision, &stop)?;
 
     let built: [OsString; 4] =
         ["--built-program".into(), previous.program.into(), "--built-commit".into(), previous.commit.into()];

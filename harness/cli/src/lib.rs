@@ -31,7 +31,7 @@ use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_ctl::{AclArgs, CaArgs, SecretArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::internal::EXIT_CODES;
-use regatta_perf::suite::{Choice, EXPLORE_PROFILE};
+use regatta_suite::{Choice, EXPLORE_PROFILE};
 
 /// Test and measure clusters with scenario files, look into running ones, and manage their certificates.
 #[derive(Debug, Parser)]

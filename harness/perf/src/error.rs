@@ -7,9 +7,8 @@ use std::time::Duration;
 use regatta_scenario::diagnostic::Diagnostics;
 use regatta_scenario::document::format::FormatError;
 use regatta_scenario::{DiscoverError, exit};
+use regatta_suite::Program;
 use thiserror::Error;
-
-use crate::suite::{self, Program};
 
 /// Why a benchmark, gate or self-test has no result.
 #[derive(Debug, Error)]
@@ -59,12 +58,12 @@ impl From<String> for Error {
     }
 }
 
-impl From<suite::Error> for Error {
-    fn from(error: suite::Error) -> Self {
+impl From<regatta_suite::Error> for Error {
+    fn from(error: regatta_suite::Error) -> Self {
         match error {
-            suite::Error::Usage(why) => Self::Usage(why),
-            suite::Error::Interrupted => TrialError::Interrupted.into(),
-            suite::Error::Io(error) => Self::Io(error),
+            regatta_suite::Error::Usage(why) => Self::Usage(why),
+            regatta_suite::Error::Interrupted => TrialError::Interrupted.into(),
+            regatta_suite::Error::Io(error) => Self::Io(error),
         }
     }
 }

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use regatta_scenario::model::{INSTRUCTIONS, Level};
+use regatta_suite::{Base, Suite};
 
 use crate::error::{Error, TrialError};
 use crate::gate::GateResult;
 use crate::profile::{Build, Profile, Quantity};
-use crate::suite::{Base, Suite};
 use crate::tiers::counters::{TwoLengths, parse};
 use crate::tiers::counts::CountResult;
 use crate::tiers::{Metric, Verdict, paired_metrics};

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use regatta_scenario::model::{Gate, GateRule, Level};
 use regatta_scenario::{self as scenario, Scenario, Vocabulary};
+use regatta_suite::{Suite, no_suite, text_at};
 use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,6 @@ use crate::error::{Error, TrialError};
 use crate::profile::Profile;
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
-use crate::suite::{Suite, no_suite, text_at};
 use crate::tiers::counts::{self, Counts, Tools};
 use crate::tiers::exact::{self, ExactResult};
 use crate::tiers::method::{COUNTS, Method, PAIRED, TimeLimit};
@@ -241,7 +241,7 @@ pub fn run_within(
         gate.base_commit = Some(base.checkout.commit.clone());
         if counts {
             if !base.has_suite {
-                return Err(no_suite("the tier `counts`"));
+                return Err(no_suite("the tier `counts`").into());
             }
             let scenario = plan.method.counts();
             let is_asked_for = !plan.tiers.is_empty() || plan.method.counts.is_some();

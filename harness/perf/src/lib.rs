@@ -13,7 +13,7 @@
 //! Measure the load scenarios of the project around the current folder, and compare them with a stored run:
 //!
 //! ```no_run
-//! use regatta_perf::suite::{Choice, Stop, Suite};
+//! use regatta_suite::{Choice, Stop, Suite};
 //! use regatta_perf::{bench, results};
 //!
 //! let results = results::folder();
@@ -62,8 +62,7 @@
 //! | [`mod@bench`] | load scenarios in rounds | `trial` |
 //! | [`profile`] | what has grown between two builds, by call path | `tiers` |
 //! | [`tiers`] | three ways to compare two builds | `trial`, `stats` |
-//! | `trial` | programs that run a scenario, alone or in turns | `suite` |
-//! | [`suite`] | the program of a project that runs scenarios, now and at another revision | |
+//! | `trial` | programs that run a scenario, alone or in turns | |
 //! | [`results`] | the folder `results` | |
 //! | `stats` | pure statistics | |
 
@@ -77,7 +76,6 @@ pub mod report;
 pub mod results;
 pub mod self_test;
 mod stats;
-pub mod suite;
 pub mod tiers;
 mod trial;
 

@@ -10,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use regatta_scenario::document::format::Format;
 use regatta_scenario::document::{Machine, revision};
 use regatta_scenario::shell::quoted;
+use regatta_suite::Suite;
 use regatta_text::{files, name_text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,6 @@ use time::OffsetDateTime;
 
 use crate::credentials;
 use crate::error::Error;
-use crate::suite::Suite;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
 pub trait Document: Serialize + DeserializeOwned {

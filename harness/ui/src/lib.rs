@@ -10,7 +10,7 @@
 //!
 //! ```no_run
 //! use clap::Parser;
-//! use regatta_perf::suite::Choice;
+//! use regatta_suite::Choice;
 //! use regatta_ui::UiArgs;
 //!
 //! #[derive(Parser)]

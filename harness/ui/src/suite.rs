@@ -4,9 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use regatta_perf::suite::Choice;
 use regatta_scenario::Vocabulary;
 use regatta_scenario::document::SuiteInfo;
+use regatta_suite::Choice;
 
 pub(crate) struct Launcher {
     program: PathBuf,

@@ -13,8 +13,8 @@ use axum::serve::ListenerExt;
 use clap::Args;
 use regatta_console::Destination;
 use regatta_console::verb::StopSignals;
-use regatta_perf::suite::Choice;
 use regatta_scenario::exit;
+use regatta_suite::Choice;
 use tokio::net::TcpListener;
 
 use super::app::App;

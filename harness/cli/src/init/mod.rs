@@ -25,7 +25,7 @@ use std::path::Path;
 
 use clap::Args;
 use regatta_harness::internal::Terminal;
-use regatta_perf::suite::Choice;
+use regatta_suite::Choice;
 use regatta_text::{exit, indented, name_text, plural};
 
 use self::changes::Change;

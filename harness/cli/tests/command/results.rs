@@ -8,11 +8,11 @@ use std::process::{Command, Output};
 
 use clap::{Args, FromArgMatches};
 use regatta_perf::self_test;
-use regatta_perf::suite::Suite;
 use regatta_perf::tiers::Verdict;
 use regatta_perf::tiers::exact;
 use regatta_perf::tiers::method::Method;
 use regatta_scenario::{self as scenario, Scenario, Vocabulary};
+use regatta_suite::Suite;
 use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_regatta");

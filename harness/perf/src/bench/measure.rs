@@ -7,12 +7,12 @@ use clap::Args;
 use regatta_scenario::document::ScenarioResult;
 use regatta_scenario::random::Random;
 use regatta_scenario::{self as scenario, BuildCommand, Scenario, Vocabulary, World};
+use regatta_suite::Suite;
 
 use super::Benchmark;
 use super::merge::merge;
 use crate::error::{Error, TrialError};
 use crate::results::{Document, Origin, scenario_name, unix_s};
-use crate::suite::Suite;
 use crate::tiers::check_not_simulated;
 use crate::trial::arm::figures_of;
 use crate::trial::{Arm, HealthMonitor};

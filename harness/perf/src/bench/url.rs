@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 use regatta_scenario::model::Url;
+use regatta_suite::Suite;
 use regatta_text::units::{duration_at_most, written};
 use toml::{Table, Value, toml};
 
 use super::measure::{Measurement, Plan, measure_named};
 use crate::credentials;
 use crate::error::Error;
-use crate::suite::Suite;
 
 /// What to send to a URL.
 #[derive(Debug, Clone, Default, PartialEq, Args)]

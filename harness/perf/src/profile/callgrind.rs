@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::Command;
 
 use regatta_scenario::World;
+use regatta_suite::Program;
 
 use crate::error::Error;
-use crate::suite::Program;
 use crate::tiers::counters::run_under;
 
 /// More callers than a stack of an optimised build has, so that a context is a whole stack.

@@ -19,12 +19,12 @@ use std::path::Path;
 
 use callgrind::CallGraph;
 pub(crate) use paths::CallPath;
+use regatta_suite::Program;
 use symbols::Symbols;
 pub use tree::Profile;
 pub(crate) use tree::{Build, NodeId, Quantity};
 
 use crate::error::Error;
-use crate::suite::Program;
 use crate::tiers::counters::TwoLengths;
 
 impl Profile {

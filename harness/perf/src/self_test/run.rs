@@ -6,6 +6,7 @@ use std::{fmt, fs};
 
 use regatta_scenario::model::{INSTRUCTIONS, Level};
 use regatta_scenario::random::Random;
+use regatta_suite::Suite;
 
 use super::log::{Decision, Evidence, Log, Slowdown};
 use super::slowdown::{CountedScenario, MessageTime, Target};
@@ -13,7 +14,6 @@ use super::{AllSelfTests, Decisions, MetricSelfTest, Plan, SelfTest, SlowdownRes
 use crate::error::{Error, TrialError};
 use crate::results::{Document, Origin};
 use crate::stats::median;
-use crate::suite::Suite;
 use crate::tiers::counters::Counter;
 use crate::tiers::method::{Method, TimeLimit};
 use crate::tiers::paired::{Extent, Pair, compare};

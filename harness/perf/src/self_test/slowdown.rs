@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use regatta_scenario::random::Random;
+use regatta_suite::Program;
 use toml::{Table, Value};
 
 use crate::error::{Error, TrialError};
 use crate::stats::median;
-use crate::suite::Program;
 use crate::tiers::Metric;
 use crate::tiers::counters::{Counter, TwoLengths, find, parse};
 use crate::trial::{Arm, turns};

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use regatta_scenario::World;
 use regatta_scenario::model::SYSCALLS;
+use regatta_suite::Program;
 use toml::{Table, Value};
 
 use super::losing_load;
 use crate::error::Error;
 use crate::results::write_text;
-use crate::suite::Program;
 use crate::trial::arm::{LONG, Trial, figures_of};
 use crate::trial::{Arm, NamedFigures};
 

@@ -11,12 +11,12 @@ use std::path::Path;
 use regatta_scenario::World;
 use regatta_scenario::model::Level;
 use regatta_scenario::model::{INSTRUCTIONS, SYSCALLS};
+use regatta_suite::{Program, Suite};
 use serde::{Deserialize, Serialize};
 
 use super::counters::{Counter, PerMessage, TwoLengths, parse};
 use super::{Metric, Verdict, check_not_simulated, paired_metrics};
 use crate::error::{Error, TrialError};
-use crate::suite::{Program, Suite};
 
 /// How far two counts of the base may differ, as a share of the threshold.
 const BASE_DIFFERENCE_MAX: f64 = 0.5;

@@ -21,6 +21,7 @@ use regatta_scenario::document::Machine;
 use regatta_scenario::document::lost::{self, Figure, LOST};
 use regatta_scenario::model::GateRule;
 use regatta_scenario::{Scenario, World};
+use regatta_suite::{Program, Suite};
 use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,6 @@ use super::metric::check_figure;
 use super::{Verdict, losing_load};
 use crate::error::Error;
 use crate::results::{self, Document};
-use crate::suite::{Program, Suite};
 use crate::trial::arm::{Arm, LONG, TRIAL_TIMEOUT, figures_of};
 
 /// What the tier found about one scenario.

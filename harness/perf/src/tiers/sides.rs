@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use regatta_scenario::model::Process;
 use regatta_scenario::{BuildCommand, Scenario, load_str};
+use regatta_suite::{Base, Program, Suite};
 use regatta_text::name_text;
 use tempfile::TempDir;
 use toml::{Table, Value};
@@ -16,7 +17,6 @@ use super::counters::parse;
 use super::metric::{check_figure, paired_metrics};
 use super::paired::{Pair, PairedComparison};
 use crate::error::Error;
-use crate::suite::{Base, Program, Suite};
 use crate::trial::Arm;
 
 /// How a remark begins that says that nothing is compared for a part of the service.

@@ -12,11 +12,11 @@ use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::format::FormatError;
 use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
 use regatta_scenario::{World, exit, read_only};
+use regatta_suite::child::{self, STOPS_WITHIN};
+use regatta_suite::{Program, Stop};
 use serde::Deserialize;
 
 use crate::error::TrialError;
-use crate::suite::child::{self, STOPS_WITHIN};
-use crate::suite::{Program, Stop};
 
 /// How long a trial, or one of its turns, may take.
 pub(crate) const TRIAL_TIMEOUT: Duration = Duration::from_secs(120);

@@ -68,7 +68,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::suite::{Program, Stop};
+    use regatta_suite::{Program, Stop};
 
     /// A program that takes turns as a suite does, and notes them in a shared file.
     fn arm(folder: &Path, name: &str, turns: u64, p50: f64) -> Arm {

@@ -6,25 +6,25 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::dependencies::Dependencies;
-use super::error::Error;
-use super::{EXPLORE_PROFILE, Sharing, Stop, Target, child};
+use crate::dependencies::Dependencies;
+use crate::error::Error;
+use crate::{EXPLORE_PROFILE, Sharing, Stop, Target, child};
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
-pub(super) fn cargo(folder: &Path) -> Command {
+pub(crate) fn cargo(folder: &Path) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(folder).stdin(Stdio::null());
     cargo
 }
 
 /// What Cargo has built.
-pub(super) struct Built {
+pub(crate) struct Built {
     /// The program of the suite.
-    pub(super) program: PathBuf,
+    pub(crate) program: PathBuf,
     /// The folders of the packages that it consists of.
-    pub(super) packages: BTreeSet<PathBuf>,
+    pub(crate) packages: BTreeSet<PathBuf>,
     /// What a build of another revision can take over.
-    pub(super) dependencies: Dependencies,
+    pub(crate) dependencies: Dependencies,
 }
 
 impl Target {
@@ -32,7 +32,7 @@ impl Target {
     ///
     /// # Errors
     /// It does not build, or the build was interrupted.
-    pub(super) fn build(&self, profile: Option<&str>, stop: &Stop) -> Result<Built, Error> {
+    pub(crate) fn build(&self, profile: Option<&str>, stop: &Stop) -> Result<Built, Error> {
         let mut cargo = cargo(&self.package);
         let kind = if self.is_test { "test" } else { "bin" };
         let verb: &[&str] = if self.is_test { &["test", "--no-run"] } else { &["build"] };

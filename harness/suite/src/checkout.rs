@@ -9,18 +9,18 @@ use std::thread;
 use regatta_text::{files, name_text};
 use tempfile::TempDir;
 
-use super::error::Error;
-use super::{Stop, child};
+use crate::error::Error;
+use crate::{Stop, child};
 
 /// A working tree at one commit. Other gates wait for it until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Checkout {
+pub struct Checkout {
     /// The full commit id.
-    pub(crate) commit: String,
+    pub commit: String,
     /// The user's working tree, without links in its path.
-    pub(super) root: PathBuf,
+    pub(crate) root: PathBuf,
     /// This working tree.
-    pub(super) tree: PathBuf,
+    pub(crate) tree: PathBuf,
     _lock: File,
     /// The folder around it, if it does not stay for the next gate.
     temporary: Option<TempDir>,
@@ -28,7 +28,7 @@ pub(crate) struct Checkout {
 
 impl Checkout {
     /// Checks a revision of the repository around the folder `within` out, into `tree` below `folder`.
-    pub(super) fn new(within: &Path, revision: &str, folder: &Path, stop: &Stop) -> Result<Self, Error> {
+    pub(crate) fn new(within: &Path, revision: &str, folder: &Path, stop: &Stop) -> Result<Self, Error> {
         let commit = format!("{revision}^{{commit}}");
         let commit =
             git(within, &["rev-parse", "--verify", "--end-of-options", &commit]).map_err(|error| {
@@ -53,7 +53,7 @@ impl Checkout {
 
     /// As [`new`](Self::new), in a temporary folder. Below the user's working tree, a program could find that tree's files,
     /// as Node.js finds `node_modules` in any folder above.
-    pub(super) fn temporary(revision: &str, stop: &Stop) -> Result<Self, Error> {
+    pub(crate) fn temporary(revision: &str, stop: &Stop) -> Result<Self, Error> {
         // The programs of `root` run as `nobody`.
         let mode = if rustix::process::geteuid().is_root() { 0o711 } else { 0o700 };
         let folder = tempfile::Builder::new().prefix("regatta-base-").tempdir()?;
@@ -65,12 +65,12 @@ impl Checkout {
     }
 
     /// Where a file or folder of the user's working tree is in this one; `None` if it is outside of the repository.
-    pub(crate) fn counterpart(&self, path: &Path) -> Option<PathBuf> {
+    pub fn counterpart(&self, path: &Path) -> Option<PathBuf> {
         Some(self.tree.join(fs::canonicalize(path).ok()?.strip_prefix(&self.root).ok()?))
     }
 
     /// Prepares the counterpart of the project, so that a run that starts there takes it for its project.
-    pub(super) fn project(&self) -> Result<PathBuf, Error> {
+    pub(crate) fn project(&self) -> Result<PathBuf, Error> {
         let project = files::project().join(".");
         let Some(counterpart) = self.counterpart(&project) else {
             let project = name_text(fs::canonicalize(project)?);
@@ -125,11 +125,11 @@ fn check_out(root: &Path, tree: &Path, commit: &str) -> Result<(), Error> {
 }
 
 /// The text of a file at a revision; `None` if it has no such file, or Git cannot tell. `file` is relative to the current folder.
-pub(crate) fn text_at(revision: &str, file: &Path) -> Option<String> {
+pub fn text_at(revision: &str, file: &Path) -> Option<String> {
     git(Path::new("."), &["cat-file", "blob", "--", &format!("{revision}:./{}", file.to_str()?)]).ok()
 }
 
-pub(super) fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
+pub(crate) fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
     let mut git = Command::new("git");
     // Git sets these for its hooks. A checkout of the base would change the user's own index or branch.
     for variable in ["GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"] {

@@ -8,7 +8,7 @@ use rustix::process::Pid;
 const HAS_PROC: bool = cfg!(all(target_os = "linux", not(regatta_portable)));
 
 /// Each process with its parent; none if the system does not tell.
-pub(super) fn parents() -> Vec<(Pid, Pid)> {
+pub(crate) fn parents() -> Vec<(Pid, Pid)> {
     if HAS_PROC { parents_in_proc() } else { parents_by_ps() }
 }
 

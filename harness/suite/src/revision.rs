@@ -18,24 +18,24 @@ use std::sync::Arc;
 
 use regatta_text::name_text;
 
-use super::checkout::{Checkout, git};
-use super::dependencies::Dependencies;
-use super::error::Error;
-use super::{Program, Stop, Target, outside};
+use crate::checkout::{Checkout, git};
+use crate::dependencies::Dependencies;
+use crate::error::Error;
+use crate::{Program, Stop, Target, outside};
 
 /// The suite at another revision.
 #[derive(Debug, Clone)]
-pub(crate) struct Base {
+pub struct Base {
     /// Its files.
-    pub(crate) checkout: Arc<Checkout>,
+    pub checkout: Arc<Checkout>,
     /// Whether its program was built from them. Otherwise it is the same command as the head's.
-    pub(crate) has_suite: bool,
+    pub has_suite: bool,
     /// Its program.
-    pub(crate) program: Program,
+    pub program: Program,
     /// The folder of the workspace that it was built from.
-    pub(crate) workspace: PathBuf,
+    pub workspace: PathBuf,
     /// The Rust sources and manifests that differ in the user's working tree.
-    pub(super) changed: Vec<PathBuf>,
+    pub(crate) changed: Vec<PathBuf>,
 }
 
 /// The oldest harness that a base or a previous build may use.
@@ -44,7 +44,7 @@ const OLDEST_HARNESS: [u32; 3] = [0, 1, 6];
 impl Target {
     /// Builds this target at `revision`. All revisions use one working tree and one build folder, so that Cargo builds only
     /// what differs between them. Other gates wait until the result is dropped. `compiled` is not built again.
-    pub(super) fn at(
+    pub(crate) fn at(
         &self,
         revision: &str,
         profile: Option<&str>,

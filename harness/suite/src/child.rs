@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::error::Error;
-use super::{Stop, processes};
+use crate::error::Error;
+use crate::{Stop, processes};
 
 /// How soon a wait ends after an interruption.
-pub(crate) const STOPS_WITHIN: Duration = Duration::from_millis(100);
+pub const STOPS_WITHIN: Duration = Duration::from_millis(100);
 /// How long a program may take to clean up after SIGTERM.
 const ENDS_WITHIN: Duration = Duration::from_secs(3);
 
@@ -23,7 +23,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// The program cannot be started, or the measurement was interrupted.
-pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error> {
+pub(crate) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error> {
     let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
     let mut child = started.map_err(|error| {
         Error::Usage(format!("cannot start `{}`: {error}", command.get_program().display()))
@@ -56,7 +56,7 @@ pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error
 }
 
 /// As [`Command::status`], whose result this returns unless the measurement is interrupted.
-pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, Error> {
+pub(crate) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, Error> {
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => return Ok(Err(error)),
@@ -78,7 +78,7 @@ pub(super) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<Ex
 }
 
 /// Ends a program and all that it has started. SIGTERM comes first, so that a run removes its folders.
-pub(crate) fn end(child: &mut Child) {
+pub fn end(child: &mut Child) {
     let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
     for signal in [Signal::TERM, Signal::KILL] {
         if !is_running(child) {

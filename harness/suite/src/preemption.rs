@@ -13,8 +13,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::error::Error;
-use super::{EXPLORE_PROFILE, Stop, Target, build, child};
+use crate::error::Error;
+use crate::{EXPLORE_PROFILE, Stop, Target, build, child};
 
 /// No one would choose this number. Cargo does not see the flags, so a change of those needs another number.
 const MARK: u32 = 127;
@@ -37,7 +37,7 @@ impl Target {
     ///
     /// # Errors
     /// The key is no list of crates that the suite uses, or the wrapper cannot be written.
-    pub(super) fn add_preemption(&self, cargo: &mut Command, stop: &Stop) -> Result<(), Error> {
+    pub(crate) fn add_preemption(&self, cargo: &mut Command, stop: &Stop) -> Result<(), Error> {
         let named = named_crates(&self.preempt)?;
         // Threads are simulated only on Linux.
         if named.is_empty() || !cfg!(target_os = "linux") {

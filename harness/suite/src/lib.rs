@@ -1,5 +1,7 @@
 //! Suites: programs that run scenarios with the behaviours of a project.
 //!
+//! This crate is internal, and any release may change its API.
+//!
 //! [`Suite::open`] finds and builds the suite that a [`Choice`] names. [`build_previous`] builds that of another revision.
 
 // | File | Job |
@@ -19,7 +21,7 @@
 
 mod build;
 mod checkout;
-pub(crate) mod child;
+pub mod child;
 mod dependencies;
 mod error;
 mod optimised;
@@ -39,17 +41,15 @@ use std::sync::Arc;
 use regatta_scenario::document::{Machine, SuiteInfo};
 use regatta_scenario::{Scenario, World};
 
-use checkout::Checkout;
-pub(crate) use checkout::text_at;
+pub use checkout::{Checkout, text_at};
 use dependencies::Dependencies;
 pub use error::Error;
 pub use optimised::EXPLORE_PROFILE;
 pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
-pub use project::Choice;
-pub(crate) use project::no_suite;
+pub use project::{Choice, no_suite};
 use project::{Sharing, Target};
-pub(crate) use revision::Base;
+pub use revision::Base;
 
 /// The suite of this project, as built now.
 #[derive(Debug, Clone)]
@@ -180,14 +180,14 @@ impl Suite {
     }
 
     /// A build of this suite, with its nodes where this suite measures times.
-    pub(crate) fn placed(&self, program: &Program) -> Program {
+    pub fn placed(&self, program: &Program) -> Program {
         let mut placed = program.clone();
         placed.containers.clone_from(&self.containers);
         placed
     }
 
     /// The world in which it measures the times of a scenario.
-    pub(crate) fn measuring_world(&self, scenario: &Scenario) -> World {
+    pub fn measuring_world(&self, scenario: &Scenario) -> World {
         if self.containers.is_empty() { scenario.worlds[0] } else { World::Docker }
     }
 
@@ -198,11 +198,7 @@ impl Suite {
     }
 
     /// Builds the base of a gate. Returns it with this suite, which is built again if it may be from other sources.
-    pub(crate) fn with_base(
-        &self,
-        revision: &str,
-        progress: &mut dyn FnMut(&str),
-    ) -> Result<(Self, Base), Error> {
+    pub fn with_base(&self, revision: &str, progress: &mut dyn FnMut(&str)) -> Result<(Self, Base), Error> {
         let stop = self.program.stop();
         let Some(target) = self.target()? else {
             let checkout = Arc::new(Checkout::temporary(revision, stop)?);
@@ -245,7 +241,7 @@ impl Suite {
     }
 
     /// The folder of the workspace that it was built from, if it is the suite of a project.
-    pub(crate) fn workspace(&self) -> Option<&Path> {
+    pub fn workspace(&self) -> Option<&Path> {
         match &self.source {
             Source::Target(target) => Some(&target.workspace),
             _ => None,

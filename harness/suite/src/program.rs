@@ -10,9 +10,9 @@ use regatta_scenario::document::SuiteInfo;
 use regatta_scenario::{BuildCommand, files};
 use tempfile::TempDir;
 
-use super::checkout::Checkout;
-use super::child;
-use super::error::Error;
+use crate::checkout::Checkout;
+use crate::child;
+use crate::error::Error;
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";
@@ -20,13 +20,14 @@ const COMMAND: &str = "regatta";
 /// A copy of a suite's program. It is deleted with the last clone of this value.
 #[derive(Debug, Clone)]
 pub struct Program {
-    pub(crate) path: PathBuf,
+    /// The file of the copy.
+    pub path: PathBuf,
     is_test: bool,
     /// A checksum of its content.
     id: String,
     stop: Stop,
     /// The options of `run` that place its nodes in containers, if it measures there.
-    pub(crate) containers: Vec<String>,
+    pub containers: Vec<String>,
     /// The files that it runs with, unless they are those of the user's working tree.
     files: Option<Files>,
     _folder: Arc<TempDir>,
@@ -51,7 +52,8 @@ impl Stop {
         Self(Arc::new(is_stopped))
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
+    /// Whether the work has to end.
+    pub fn is_stopped(&self) -> bool {
         self.0()
     }
 }
@@ -84,7 +86,7 @@ impl Program {
     }
 
     /// The program as the command `regatta`, without arguments.
-    pub(crate) fn command(&self) -> Command {
+    pub fn command(&self) -> Command {
         let mut command = command(&self.path, self.is_test);
         if let Some(files) = &self.files {
             command.current_dir(&files.here);
@@ -93,7 +95,7 @@ impl Program {
     }
 
     /// The same program, for which `{{project}}` and relative paths lead to the files of a commit.
-    pub(super) fn with_files_of(&self, checkout: &Arc<Checkout>) -> Result<Self, Error> {
+    pub(crate) fn with_files_of(&self, checkout: &Arc<Checkout>) -> Result<Self, Error> {
         let project = checkout.project()?;
         let here = checkout.counterpart(Path::new(".")).unwrap_or_else(|| project.clone());
         // The current folder may be newer than the commit.
@@ -102,17 +104,17 @@ impl Program {
     }
 
     /// Whether it runs with the files of a commit, and not with those of the user's working tree.
-    pub(crate) const fn is_in_base(&self) -> bool {
+    pub const fn is_in_base(&self) -> bool {
         self.files.is_some()
     }
 
     /// The words ` in the base` for messages; empty in the user's working tree.
-    pub(crate) const fn place(&self) -> &'static str {
+    pub const fn place(&self) -> &'static str {
         if self.is_in_base() { " in the base" } else { "" }
     }
 
     /// Builds a program of a scenario from the files that this runs with.
-    pub(crate) fn build(&self, build: BuildCommand<'_>) -> Result<(), Error> {
+    pub fn build(&self, build: BuildCommand<'_>) -> Result<(), Error> {
         let project = self.files.as_ref().map_or_else(files::project, |files| files.project.clone());
         let ended = child::status(&mut build.command(&project), &self.stop)?;
         build.check(ended).map_err(|error| format!("{error}{}, so nothing was measured", self.place()).into())
@@ -124,20 +126,21 @@ impl Program {
         &self.id
     }
 
-    pub(crate) const fn stop(&self) -> &Stop {
+    /// What ends its runs early.
+    pub const fn stop(&self) -> &Stop {
         &self.stop
     }
 }
 
 /// A suite's program as the command `regatta`, without arguments.
-pub(super) fn command(program: &Path, is_test: bool) -> Command {
+pub(crate) fn command(program: &Path, is_test: bool) -> Command {
     let mut command = Command::new(program);
     command.args(is_test.then_some(COMMAND));
     command
 }
 
 /// Asks a suite what it can run, and how it was built.
-pub(super) fn info(mut command: Command) -> Result<SuiteInfo, Error> {
+pub(crate) fn info(mut command: Command) -> Result<SuiteInfo, Error> {
     let output = command.arg("describe").output()?;
     serde_json::from_slice(&output.stdout).map_err(|_| {
         let (program, wrote) = (Path::new(command.get_program()), String::from_utf8_lossy(&output.stderr));

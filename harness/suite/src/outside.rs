@@ -6,11 +6,11 @@ use std::path::{Component, Path};
 
 use toml::{Table, Value};
 
-use super::error::Error;
+use crate::error::Error;
 
 /// Makes the paths in a manifest absolute that lead out of the repository `root`. `tree` is another working tree of it, and
 /// `manifest` a file there, relative to it.
-pub(super) fn resolve(root: &Path, tree: &Path, manifest: &Path) -> Result<(), Error> {
+pub(crate) fn resolve(root: &Path, tree: &Path, manifest: &Path) -> Result<(), Error> {
     let file = tree.join(manifest);
     // Cargo itself reports a file that is no TOML.
     let Ok(mut table) = fs::read_to_string(&file)?.parse::<Table>() else { return Ok(()) };

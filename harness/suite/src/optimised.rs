@@ -7,8 +7,8 @@ use std::process::Stdio;
 
 use toml::{Table, Value};
 
-use super::error::Error;
-use super::{Stop, Target, build, child};
+use crate::error::Error;
+use crate::{Stop, Target, build, child};
 
 /// The name of that profile. A project's own profile of this name is used as it is.
 pub const EXPLORE_PROFILE: &str = "explore";
@@ -37,7 +37,7 @@ impl Target {
     ///
     /// # Errors
     /// Cargo cannot be started, cannot get the dependencies, or was interrupted.
-    pub(super) fn explore_profile(&self, stop: &Stop) -> Result<Vec<String>, Error> {
+    pub(crate) fn explore_profile(&self, stop: &Stop) -> Result<Vec<String>, Error> {
         // Cargo has read this file already, and reports what is wrong with it.
         let manifest = fs::read_to_string(self.workspace.join("Cargo.toml")).unwrap_or_default();
         let manifest: Table = manifest.parse().unwrap_or_default();
@@ -116,10 +116,10 @@ mod tests {
 
     #[test]
     fn the_installed_command_and_the_bug_hunt_have_the_same_cold_crates() {
-        let workspace = include_str!("../../../../Cargo.toml");
+        let workspace = include_str!("../../../Cargo.toml");
         for package in COLD {
             assert!(workspace.contains(&format!("\n{package}.opt-level = 0\n")), "{package}");
         }
-        assert!(include_str!("../../../../examples/libraries/hunt").contains(&format!("{COLD:?}")));
+        assert!(include_str!("../../../examples/libraries/hunt").contains(&format!("{COLD:?}")));
     }
 }

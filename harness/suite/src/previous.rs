@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::dependencies::Dependencies;
-use super::error::Error;
-use super::project::no_suite;
-use super::{Base, Choice, PROFILE, Stop, Target};
+use crate::dependencies::Dependencies;
+use crate::error::Error;
+use crate::project::no_suite;
+use crate::{Base, Choice, PROFILE, Stop, Target};
 
 /// A suite that was built from a commit.
 #[derive(Debug, Clone)]

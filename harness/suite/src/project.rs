@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::error::Error;
+use crate::error::Error;
 
 /// The suite of a package that names no other.
 const SUITE: &str = "scenarios";
@@ -31,27 +31,27 @@ pub struct Choice {
 
 /// A Cargo target that is a suite.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Target {
+pub(crate) struct Target {
     /// Its name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether it is a test; otherwise it is the command `regatta`.
-    pub(super) is_test: bool,
+    pub(crate) is_test: bool,
     /// The folder of its package.
-    pub(super) package: PathBuf,
+    pub(crate) package: PathBuf,
     /// The folder of its workspace.
-    pub(super) workspace: PathBuf,
+    pub(crate) workspace: PathBuf,
     /// Where Cargo builds it.
-    pub(super) build_folder: PathBuf,
+    pub(crate) build_folder: PathBuf,
     /// Who else builds there.
-    pub(super) sharing: Sharing,
+    pub(crate) sharing: Sharing,
     /// Where the gate builds for this workspace, and for no other.
-    pub(super) gate_folder: PathBuf,
+    pub(crate) gate_folder: PathBuf,
     /// The packages of its workspace.
-    pub(super) members: Vec<String>,
+    pub(crate) members: Vec<String>,
     /// The packages that are built with the names and lines of their inlined functions.
-    pub(super) with_lines: Vec<String>,
+    pub(crate) with_lines: Vec<String>,
     /// The key `preempt` of its package's metadata, as it is written.
-    pub(super) preempt: Value,
+    pub(crate) preempt: Value,
 }
 
 /// Who uses the folders of a build.
@@ -59,7 +59,7 @@ pub(super) struct Target {
 /// Cargo names a build after the package's path within its workspace, and judges it by the times of the sources. In a
 /// shared folder it therefore takes the build of one working tree for that of another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sharing {
+pub(crate) enum Sharing {
     /// They are in the workspace.
     Workspace,
     /// They are configured to be elsewhere, where other working trees may build too.
@@ -103,7 +103,7 @@ impl Target {
     ///
     /// # Errors
     /// A target was named that does not exist, several packages have one, or Cargo does not accept the project.
-    pub(super) fn find(choice: &Choice) -> Result<Option<Self>, Error> {
+    pub(crate) fn find(choice: &Choice) -> Result<Option<Self>, Error> {
         let here = std::env::current_dir()?;
         match Metadata::read(&here)? {
             Some(metadata) => metadata.suite(&here, choice.suite.as_deref()),
@@ -115,25 +115,25 @@ impl Target {
     }
 
     /// The command `regatta` as a target of this project, if it is one.
-    pub(super) fn command() -> Result<Option<Self>, Error> {
+    pub(crate) fn command() -> Result<Option<Self>, Error> {
         let Some(metadata) = Metadata::read(&std::env::current_dir()?)? else { return Ok(None) };
         let package = metadata.packages.iter().find(|package| package.has(COMMAND, "bin"));
         Ok(package.map(|package| metadata.target(package, COMMAND, false)))
     }
 
     /// The same target, built so that a call path can name each function of the workspace.
-    pub(super) fn for_call_paths(self) -> Self {
+    pub(crate) fn for_call_paths(self) -> Self {
         Self { with_lines: self.members.clone(), ..self }
     }
 
     /// The same target, built in the gate's folder of this name.
-    pub(super) fn in_gate_folder(&self, name: &str) -> Self {
+    pub(crate) fn in_gate_folder(&self, name: &str) -> Self {
         Self { build_folder: self.gate_folder.join(name), sharing: Sharing::Gate, ..self.clone() }
     }
 }
 
 /// The error of an option that needs a suite, in a project without one.
-pub(crate) fn no_suite(option: &str) -> Error {
+pub fn no_suite(option: &str) -> Error {
     let why = "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
     format!("{option} {why}").into()
 }

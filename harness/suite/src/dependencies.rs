@@ -31,7 +31,7 @@ struct Unit {
 
 impl Dependencies {
     /// From the messages of a build into this folder.
-    pub(super) fn of(build_folder: &Path, messages: impl Iterator<Item = Value>) -> Self {
+    pub(crate) fn of(build_folder: &Path, messages: impl Iterator<Item = Value>) -> Self {
         let mut manifests = BTreeMap::new();
         let mut units = Vec::new();
         for message in messages {
@@ -50,7 +50,7 @@ impl Dependencies {
     }
 
     /// Copies the units that are from outside of `repository`, unless `build_folder` has them.
-    pub(super) fn copy_to(&self, build_folder: &Path, repository: &Path) -> io::Result<()> {
+    pub(crate) fn copy_to(&self, build_folder: &Path, repository: &Path) -> io::Result<()> {
         let mut hashes = BTreeMap::<&Path, BTreeSet<&str>>::new();
         for unit in &self.units {
             if !fs::canonicalize(&unit.manifest)?.starts_with(repository) {

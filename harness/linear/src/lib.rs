@@ -53,7 +53,8 @@ pub use check::{STEPS_MAX, Undecided, Verdict, check, check_within};
 pub use history::{History, OperationId, Stamp};
 pub use model::{Model, Observed};
 pub use models::{
-    ByKey, FromFn, KeyValue, KeyValueInput, Keyed, Queue, QueueInput, Register, RegisterInput, Reply, from_fn,
+    ByKey, FromFn, KeyValue, KeyValueInput, Keyed, Lock, LockInput, Queue, QueueInput, Register,
+    RegisterInput, Reply, from_fn,
 };
 pub use properties::{Bank, BankInput, Counter, CounterInput, Property, Set, SetInput};
 pub use transactions::{Isolation, ListAppend, Step};

@@ -14,7 +14,7 @@ use crate::anomaly::Anomalies;
 use crate::check::{Verdict, check_worded};
 use crate::history::{History, Operation};
 use crate::violation::{Explanation, Wording, short};
-use crate::{Bank, Counter, KeyValue, Keyed, ListAppend, Model, Property, Queue, Register, Reply, Set};
+use crate::{Bank, Counter, KeyValue, Keyed, ListAppend, Lock, Model, Property, Queue, Register, Reply, Set};
 
 impl Log {
     /// Checks the operations of the clients against a built-in model.
@@ -40,12 +40,22 @@ impl Log {
                     register,
                     events,
                     Event::register_input,
+                    |read| read.value,
                     &|it| short(&it.unwrap_or(nil)),
                     steps_max,
                 )
             }
-            ModelName::Queue => {
-                search_each_key(Queue::default(), events, Event::queue_input, &short, steps_max)
+            ModelName::Queue => search_each_key(
+                Queue::default(),
+                events,
+                Event::queue_input,
+                |read| read.value,
+                &short,
+                steps_max,
+            ),
+            ModelName::Lock => {
+                let state = |is_held: &bool| if *is_held { "held" } else { "free" }.to_owned();
+                search_each_key(Lock, events, Event::lock_input, |_| (), &state, steps_max)
             }
             ModelName::KeyValue => {
                 let history =
@@ -104,14 +114,15 @@ fn model_of(events: &[Event<'_>], options: &Options) -> Result<ModelName, Proble
     }
 }
 
-fn search_each_key<'a, M: Model<Output = Reply<Written<'a>>>>(
+fn search_each_key<'a, T, M: Model<Output = Reply<T>>>(
     model: M,
     events: &[Event<'a>],
     input: fn(Event<'a>) -> Result<M::Input, Problem>,
+    read: fn(Event<'a>) -> T,
     state: &dyn Fn(&M::State) -> String,
     steps_max: u64,
 ) -> Result<Verdict, Problem> {
-    let output = |end: Event<'a>| end.reply(|read| Ok(read.value));
+    let output = |end: Event<'a>| end.reply(|it| Ok(read(it)));
     if events.iter().all(|event| event.key.is_none()) {
         return Ok(search(&model, &history(events, input, output)?, events, state, steps_max));
     }
@@ -129,7 +140,10 @@ fn search<M: Model>(
     let operation = |operation: &Operation<M::Input, M::Output>| {
         // Positions count from 1.
         let start = events[operation.invoked.position - 1];
-        let argument = if start.is_read() { String::new() } else { format!(" {}", short(&start.value)) };
+        let argument = match start.value.present() {
+            Some(value) if !start.is_read() => format!(" {}", short(&value)),
+            _ => String::new(),
+        };
         let answer = match operation.answer().map(|(moment, _)| events[moment.position - 1]) {
             None => "?".to_owned(),
             Some(end) if end.is_read() => short(&end.value),

@@ -9,7 +9,7 @@ use super::log::{Entry, Kind, Log};
 use super::options::{ModelName, Options};
 use super::written::Written;
 use crate::history::{History, Stamp};
-use crate::{CounterInput, KeyValueInput, QueueInput, RegisterInput, Reply, SetInput, Step};
+use crate::{CounterInput, KeyValueInput, LockInput, QueueInput, RegisterInput, Reply, SetInput, Step};
 
 /// An entry of a client, as the options say to read it.
 #[derive(Clone, Copy)]
@@ -141,6 +141,14 @@ impl<'a> Event<'a> {
             "enqueue" => Ok(QueueInput::Enqueue(self.written(self.value.value)?)),
             "dequeue" => Ok(QueueInput::Dequeue),
             _ => Err(ModelName::Queue.lacks(self.entry)),
+        }
+    }
+
+    pub(super) fn lock_input(self) -> Result<LockInput, Problem> {
+        match self.function() {
+            "acquire" => Ok(LockInput::Acquire),
+            "release" => Ok(LockInput::Release),
+            _ => Err(ModelName::Lock.lacks(self.entry)),
         }
     }
 

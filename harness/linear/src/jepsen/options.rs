@@ -19,6 +19,8 @@ pub enum ModelName {
     KeyValue,
     /// [`Queue`](crate::Queue): `:enqueue` and `:dequeue`.
     Queue,
+    /// [`Lock`](crate::Lock): `:acquire` and `:release`.
+    Lock,
     /// [`Set`](crate::Set): `:add` and `:read`.
     Set,
     /// [`Counter`](crate::Counter): `:add` and `:read`.
@@ -58,6 +60,7 @@ impl ModelName {
         Self::Register,
         Self::KeyValue,
         Self::Queue,
+        Self::Lock,
         Self::Set,
         Self::Counter,
         Self::Bank,
@@ -71,6 +74,7 @@ impl ModelName {
             Self::Register => "cas-register",
             Self::KeyValue => "kv",
             Self::Queue => "queue",
+            Self::Lock => "lock",
             Self::Set => "set",
             Self::Counter => "counter",
             Self::Bank => "bank",
@@ -88,6 +92,7 @@ impl ModelName {
             Self::Register => &["read", "write", "cas"],
             Self::KeyValue => &["get", "put", "append"],
             Self::Queue => &["enqueue", "dequeue"],
+            Self::Lock => &["acquire", "release"],
             Self::Set | Self::Counter => &["add", "read"],
             Self::Bank => &["transfer", "read"],
             Self::ListAppend => &["txn"],

@@ -30,6 +30,28 @@ pub(crate) fn report(text: &str, options: &Options) -> String {
 }
 
 #[test]
+fn a_lock_is_held_by_one_client_at_a_time() {
+    let done = |process, f| format!("{process} :invoke :{f} nil|{process} :ok :{f} nil|");
+    let judged = |between: &str| {
+        report(&format!("{}{between}{}", done(0, "acquire"), done(1, "acquire")), &Options::default())
+    };
+
+    assert_eq!(judged(&done(0, "release")), "holds");
+    assert_eq!(judged("0 :invoke :release nil|0 :info :release nil|"), "holds");
+    assert_eq!(
+        judged(&format!("2 :invoke :acquire nil|2 :fail :acquire nil|{}", done(0, "release"))),
+        "holds"
+    );
+    for between in ["", "0 :invoke :release nil|0 :fail :release nil|"] {
+        let text = judged(between);
+        assert!(
+            text.contains("process 1") && text.contains("acquire → ok") && text.contains("held"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn json_is_read_and_its_values_are_shown_as_they_were_written() {
     let value = r#"{"a b": [1.50, null, true], "n": 18446744073709551617}"#;
     let lines = |read: &str| {

@@ -3,6 +3,7 @@
 mod function;
 mod key_value;
 mod keys;
+mod lock;
 mod queue;
 mod queue_order;
 mod register;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use function::{FromFn, from_fn};
 pub use key_value::{KeyValue, KeyValueInput};
 pub use keys::{ByKey, Keyed};
+pub use lock::{Lock, LockInput};
 pub use queue::{Queue, QueueInput};
 pub use register::{Register, RegisterInput};
 pub(crate) use shortcut::{Refutation, Shortcut, Timed};

@@ -35,6 +35,7 @@ fn options(printed: &PrintedModel) -> Result<Options, String> {
         BuiltInModel::Register => ModelName::Register,
         BuiltInModel::KeyValue => ModelName::KeyValue,
         BuiltInModel::Queue => ModelName::Queue,
+        BuiltInModel::Lock => ModelName::Lock,
         BuiltInModel::Set => ModelName::Set,
         BuiltInModel::Counter => ModelName::Counter,
         BuiltInModel::Bank => ModelName::Bank,

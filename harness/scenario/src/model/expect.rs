@@ -63,6 +63,8 @@ words! {
         KeyValue = "kv",
         /// A linearizable queue.
         Queue = "queue",
+        /// A linearizable lock.
+        Lock = "lock",
         /// A set that only grows.
         Set = "set",
         /// A number that clients add to.

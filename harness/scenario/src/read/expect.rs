@@ -90,7 +90,7 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
 
 /// Reads the keys of the checker `jepsen`. One that would be ignored is an error: the run would check less than the file says.
 fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
-    use BuiltInModel::{Bank, Counter, KeyValue, ListAppend, Queue, Register, Set};
+    use BuiltInModel::{Bank, Counter, KeyValue, ListAppend, Lock, Queue, Register, Set};
 
     let printed = PrintedModel {
         model: f.word("model").about("What the operations that programs print act on.").optional(),
@@ -112,7 +112,7 @@ fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
         ("total", &[Bank]),
         ("overdraft", &[Bank]),
         ("initial", if printed.initial.is_i64() { &[Register, Counter] } else { &[Register] }),
-        ("independent", &[Register, KeyValue, Queue, Set, Counter, Bank]),
+        ("independent", &[Register, KeyValue, Queue, Lock, Set, Counter, Bank]),
     ];
     let mut first = None;
     for (key, models) in keys.into_iter().filter(|(key, models)| f.has(key) && !models.is_empty()) {

@@ -50,6 +50,10 @@ pub(super) struct Entry {
     pub(super) origin: Option<(Arc<str>, Duration)>,
 }
 
+/// Orders times. The integer has the digits that a float rounds away, and a text such as a date of RFC 3339 sorts as it is.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(super) struct Time<'a>(f64, i64, &'a str);
+
 /// The `:type` of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -184,6 +188,20 @@ impl Entry {
         }
     }
 
+    /// Its `:time`, unless that is neither a number nor a text.
+    pub(super) fn moment(&self) -> Option<Time<'_>> {
+        let whole = |time: i64| Time(time as f64, time, "");
+        match self.time.as_ref()? {
+            Value::Integer(time) => Some(whole(*time)),
+            Value::Word(time) | Value::Text(time) => Some(match (time.parse(), time.parse::<f64>()) {
+                (Ok(time), _) => whole(time),
+                (_, Ok(time)) if time.is_finite() => Time(time, time as i64, ""),
+                _ => Time(0.0, 0, time),
+            }),
+            _ => None,
+        }
+    }
+
     pub(super) fn problem(&self, message: impl Into<String>) -> Problem {
         // An appended entry has no text to point at.
         let place = self.origin.as_ref().map(|(client, _)| format!("line {}, from `{client}`: ", self.line));
@@ -197,6 +215,13 @@ impl Entry {
         let Value::Map(pairs) = map else {
             return Err(problem("expected an operation".to_owned()).help(example));
         };
+        // A map is sorted.
+        if let Some(two) = pairs.windows(2).find(|two| two[0].0 == two[1].0) {
+            return Err(
+                problem(format!("this operation has `{}` twice", two[0].0.text())).help("keep only one")
+            );
+        }
+
         let is_named = |key: &Value, name: &str| match key {
             Value::Text(text) => is_json && **text == *name,
             other => other.name() == Some(name),

@@ -75,6 +75,14 @@ pub(super) fn history<'a, I, O>(
                 .problem(format!("process {process} ends `{f}`, but invoked `{invoked}` in line {line}")));
         }
 
+        if let Some((key, other)) = invocation.entry.key.as_ref().zip(entry.key.as_ref())
+            && key != other
+        {
+            return Err(entry.problem(format!(
+                "process {process} ends with the key {other}, but invoked {key} in line {line}"
+            )));
+        }
+
         // Early releases of Jepsen put the error in the place of the value.
         let reason = || match &entry.error {
             None if event.value == invocation.value => "the client gave no `error`".to_owned(),
@@ -102,6 +110,15 @@ impl<'a> Event<'a> {
 
     pub(super) fn is_read(self) -> bool {
         matches!(self.function(), "read" | "get" | "dequeue")
+    }
+
+    /// Whether its value is a list of steps such as `[:r key value]`.
+    pub(super) fn has_steps(self) -> bool {
+        let is_step = |step: &Value| {
+            let Value::List(parts) = step else { return false };
+            matches!(&**parts, [name, _, _] if matches!(name.to_keyword().name(), Some("r" | "w" | "append")))
+        };
+        matches!(self.value.value, Value::List(steps) if !steps.is_empty() && steps.iter().all(is_step))
     }
 
     pub(super) fn key(self) -> Result<String, Problem> {

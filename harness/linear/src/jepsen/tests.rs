@@ -30,6 +30,67 @@ pub(crate) fn report(text: &str, options: &Options) -> String {
 }
 
 #[test]
+fn times_that_contradict_the_lines_are_refused_if_the_verdict_depends_on_them() {
+    let operation = |process, f, value, time: f64| {
+        let entry =
+            |kind, time| format!("{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}|");
+        entry("invoke", time) + &entry("ok", time + 1.0)
+    };
+    let write = operation(0, "write", "1", 10.0);
+    let judged = |first: &str, second: &str| report(&format!("{first}{second}"), &Options::default());
+
+    let refusal = "this time is earlier than that of line 2, and the verdict depends on the order";
+    assert_eq!(judged(&operation(1, "read", "nil", 50.0), &write), refusal, "the lines hide a stale read");
+    assert_eq!(judged(&operation(1, "read", "1", 50.5), &write), refusal, "the lines invent a violation");
+    assert_eq!(judged(&write, &operation(1, "read", "1", 10.5)), "holds", "both orders agree");
+}
+
+#[test]
+fn times_are_compared_in_each_form_and_with_all_digits() {
+    for time in ["1800000000000000001", r#""1800000000000000001""#, r#""2027-01-01T00:00:01Z""#] {
+        let entries = [
+            (1, "invoke", "read", 3),
+            (1, "ok", "read", 4),
+            (0, "invoke", "write", 1),
+            (0, "ok", "write", 2),
+        ];
+        let lines = entries.map(|(process, kind, f, digit)| {
+            let value = if f == "read" { "nil" } else { "1" };
+            let time = time.replace("01Z", &format!("0{digit}Z")).replace("001", &format!("00{digit}"));
+            format!("{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}")
+        });
+        assert!(report(&lines.join("|"), &Options::default()).starts_with("this time is earlier"), "{time}");
+    }
+}
+
+#[test]
+fn an_operation_ends_with_the_key_that_it_began_with() {
+    let text = "{:process 0 :type :invoke :f :read :key 1}|{:process 0 :type :ok :f :read :key 2}";
+    assert_eq!(report(text, &Options::default()), "process 0 ends with the key 2, but invoked 1 in line 1");
+}
+
+#[test]
+fn an_operation_with_a_key_twice_is_refused() {
+    for (line, key) in [
+        (r#"{"process": 0, "type": "invoke", "f": "write", "value": 1, "value": 9}"#, "value"),
+        ("{:process 0 :type :invoke :f :write :value 1 :type :ok}", ":type"),
+    ] {
+        assert_eq!(report(line, &Options::default()), format!("this operation has `{key}` twice"));
+    }
+}
+
+#[test]
+fn reads_and_writes_of_steps_are_no_register_unless_the_model_is_named() {
+    let text =
+        "0 :invoke :write [[:w 1 1]]|0 :ok :write [[:w 1 1]]|0 :invoke :read nil|0 :ok :read [[:w 1 1]]";
+    assert_eq!(report(text, &Options::default()), "no built-in model has this workload");
+    assert_eq!(
+        report(text, &Options { model: Some(super::ModelName::Register), ..Options::default() }),
+        "holds"
+    );
+}
+
+#[test]
 fn a_lock_is_held_by_one_client_at_a_time() {
     let done = |process, f| format!("{process} :invoke :{f} nil|{process} :ok :{f} nil|");
     let judged = |between: &str| {

@@ -27,9 +27,12 @@ pub(super) struct LinearArgs {
     /// The model [default: the one that fits the options and the operations].
     #[arg(long, value_parser = named(ModelName::ALL, ModelName::name))]
     model: Option<ModelName>,
-    /// The isolation that transactions must have [default: serializable].
+    /// The isolation that transactions must have [default: strict-serializable].
     #[arg(long, value_name = "LEVEL", value_parser = named(Isolation::ALL, Isolation::name))]
     isolation: Option<Isolation>,
+    /// Transactions may read from a replica that lags. The default isolation is then serializable.
+    #[arg(long)]
+    stale_reads: bool,
     /// The sum of a bank's balances [default: that of the first read].
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     total: Option<i64>,
@@ -109,7 +112,7 @@ impl LinearArgs {
         }
         let verdict = log.check(&self.options()).map_err(mistake)?;
         let property = match log.model(&self.options()).map_err(mistake)? {
-            ModelName::ListAppend => self.isolation.unwrap_or_default().name().to_owned(),
+            ModelName::ListAppend => self.options().level().name().to_owned(),
             model @ (ModelName::Set | ModelName::Counter | ModelName::Bank) => {
                 format!("a correct {}", model.name())
             }
@@ -146,6 +149,7 @@ impl LinearArgs {
         options.strict_cas = self.strict_cas;
         options.steps_max = self.steps;
         options.isolation = self.isolation;
+        options.stale_reads = self.stale_reads;
         options.total = self.total;
         options.overdraft = self.overdraft;
         options

@@ -58,6 +58,8 @@ pub(crate) struct Anomalies {
     kinds: BTreeMap<Anomaly, Cases>,
     /// At most one, except that a write conflict has one for each of its cases.
     pub(crate) cycles: Vec<Cycle>,
+    /// How to allow what was found, if a correct service can intend it.
+    pub(crate) advice: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -130,6 +132,6 @@ impl fmt::Display for Anomalies {
             write!(f, "{separator}{cycle}")?;
             separator = "\n";
         }
-        Ok(())
+        self.advice.iter().try_for_each(|advice| write!(f, "\n{advice}"))
     }
 }

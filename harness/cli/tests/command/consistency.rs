@@ -57,11 +57,10 @@ mod in_scenarios {
     #[test]
     fn the_keys_of_an_expectation_reach_the_check() {
         let stale = r#"op txn '[["append",1,2]]'; op txn '[["r",1,[]]]'; op txn '[["r",1,[2]]]'"#;
-        passes(&file(stale, ""));
-        fails(
-            &file(stale, "isolation = 'strict-serializable'"),
-            &["stale read", "T1 had ended when T2 began"],
-        );
+        fails(&file(stale, ""), &["stale read", "T1 had ended when T2 began"]);
+        let lost = format!(r#"{stale}; op txn '[["r",1,[]]]'"#);
+        fails(&file(&lost, "isolation = 'serializable'"), &["lost elements", "`stale_reads = true`"]);
+        passes(&file(&lost, "stale_reads = true"));
         passes(&file(
             "op add [1,-5]; op read [1,95]",
             "model = 'counter'\ninitial = 100\nindependent = true",
@@ -75,6 +74,7 @@ mod in_scenarios {
         for (keys, message) in [
             ("model = 'set'\ntotal = 1", "this `total` does not go with this `model`"),
             ("isolation = 'serializable'\ninitial = 1", "this `initial` does not go with this `isolation`"),
+            ("isolation = 'strict-serializable'\nstale_reads = true", "forbids stale reads"),
             ("[[expect]]\nid = 'b'\nhistory = 'names'\nmodel = 'set'", "`model` is only for"),
         ] {
             let (ended, _) = run(&file("true", keys));

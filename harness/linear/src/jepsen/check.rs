@@ -92,7 +92,9 @@ fn judge(events: &[Event<'_>], model: ModelName, options: &Options) -> Result<Ve
         }
         ModelName::ListAppend => {
             let history = history(events, Event::steps, Event::steps)?;
-            Ok(ListAppend::new(options.isolation.unwrap_or_default()).judge_within(&history, steps_max))
+            Ok(ListAppend::new(options.level())
+                .stale_reads(options.stale_reads)
+                .judge_within(&history, steps_max))
         }
     }
 }

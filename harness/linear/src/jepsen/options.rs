@@ -46,8 +46,10 @@ pub struct Options {
     pub strict_cas: bool,
     /// The bound of [`check_within`](crate::check_within), and of the search that snapshot isolation may need.
     pub steps_max: u64,
-    /// The isolation that transactions must have; by default they must be serializable.
+    /// The isolation that transactions must have; by default the strongest that `stale_reads` allows.
     pub isolation: Option<Isolation>,
+    /// Whether transactions may have [stale reads](crate::ListAppend::stale_reads).
+    pub stale_reads: bool,
     /// The total of a bank; by default that of its first read.
     pub total: Option<i64>,
     /// Whether the balances of a bank may be negative.
@@ -109,10 +111,24 @@ impl ModelName {
 }
 
 impl Options {
+    /// The isolation that is checked.
+    #[must_use]
+    pub fn level(&self) -> Isolation {
+        self.isolation.unwrap_or(if self.stale_reads {
+            Isolation::Serializable
+        } else {
+            Isolation::default()
+        })
+    }
+
+    const fn is_for_transactions(&self) -> bool {
+        self.isolation.is_some() || self.stale_reads
+    }
+
     /// The model that alone has one of these options.
     pub(super) fn implied_model(&self) -> Option<ModelName> {
         let bank = (self.total.is_some() || self.overdraft).then_some(ModelName::Bank);
-        self.isolation.map(|_| ModelName::ListAppend).or(bank)
+        self.is_for_transactions().then_some(ModelName::ListAppend).or(bank)
     }
 
     /// Refuses an option that `model` would ignore. The problem is placed at `span`.
@@ -123,8 +139,10 @@ impl Options {
         );
         let (lacking, help) = if !takes_initial {
             ("first value like this", "`initial` is for a register, or an integer for a counter")
-        } else if self.isolation.is_some() && model != ModelName::ListAppend {
-            ("transactions", "`isolation` is for `list-append`")
+        } else if self.is_for_transactions() && model != ModelName::ListAppend {
+            ("transactions", "`isolation` and `stale_reads` are for `list-append`")
+        } else if self.stale_reads && self.level() == Isolation::StrictSerializable {
+            ("stale reads at this level", "`stale_reads` is for the levels below `strict-serializable`")
         } else if (self.total.is_some() || self.overdraft) && model != ModelName::Bank {
             ("accounts", "`total` and `overdraft` are for `bank`")
         } else {
@@ -144,6 +162,7 @@ impl Default for Options {
             strict_cas: false,
             steps_max: STEPS_MAX,
             isolation: None,
+            stale_reads: false,
             total: None,
             overdraft: false,
         }

@@ -48,7 +48,7 @@ fn the_checker_agrees_with_brute_force_on_the_orders_of_unread_appends() {
 
 #[test]
 fn transactions_keep_their_verdict_when_they_are_exported() {
-    let property = ListAppend::new(Isolation::Serializable);
+    let property = ListAppend::new(Isolation::default());
     for seed in 0..200 {
         let history = random_history(&mut Rng::with_seed(seed));
         let text = Log::of(&property, &history).unwrap().to_string();
@@ -63,7 +63,7 @@ fn agreed_violation(history: &History<Steps, Steps>, level: Isolation, seed: u64
     let expected = has_order(level, &candidates, &[State::default()]);
     let has_evidence = candidates.iter().filter_map(|it| it.output()).any(reads_from_another);
 
-    let property = ListAppend::new(level);
+    let property = ListAppend::new(level).stale_reads(true);
     match property.judge(history) {
         Verdict::Violation(violation) if !expected => Some(violation.to_string()),
         Verdict::Linearizable if expected && has_evidence => None,

@@ -5,7 +5,7 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Step;
 use crate::anomaly::{Anomalies, Anomaly};
@@ -94,6 +94,27 @@ impl<'a, K: Eq + Hash + Debug, V: Eq + Hash + Debug> Lists<'a, K, V> {
             all.lists[list].order = all.order_of(list, found);
         }
         Ok(all)
+    }
+
+    /// Reports each append that the last read of its list lacks, although that read began after the append was confirmed.
+    pub(super) fn report_losses(&self, found: &mut Anomalies) {
+        for list in &self.lists {
+            let Some(&last) = list.reads.last() else { continue };
+            let reader = &self.transactions[self.reads[last].transaction];
+            let present: FxHashSet<_> = self.reads[last].elements.iter().collect();
+
+            for Append { transaction, element, .. } in
+                list.appends.iter().map(|append| &self.appends[*append])
+            {
+                let writer = &self.transactions[*transaction];
+                if writer.answered_at() < reader.invoked.position && !present.contains(element) {
+                    let what = format!("{} of the key {}", short(element), short(list.key));
+                    let case =
+                        format!("{what}: appended by {}, and missing for {}", writer.who(), reader.who());
+                    found.add_listed(Anomaly::Lost, case);
+                }
+            }
+        }
     }
 
     fn add_list(&mut self, key: &'a K) -> usize {

@@ -60,6 +60,7 @@ use crate::violation::short;
 #[derive(Debug, Clone)]
 pub struct ListAppend<K, V> {
     isolation: Isolation,
+    has_stale_reads: bool,
     steps: PhantomData<fn(K, V)>,
 }
 
@@ -85,9 +86,9 @@ pub enum Isolation {
     /// A transaction reads from one snapshot, and commits only if no list that it appends to has changed since.
     SnapshotIsolation,
     /// The transactions seem to run one at a time, in any order.
-    #[default]
     Serializable,
     /// In that order, a transaction comes after all that had ended before it began.
+    #[default]
     StrictSerializable,
 }
 
@@ -112,7 +113,15 @@ impl<K, V> ListAppend<K, V> {
     /// Transactions that must have this isolation.
     #[must_use]
     pub const fn new(isolation: Isolation) -> Self {
-        Self { isolation, steps: PhantomData }
+        Self { isolation, has_stale_reads: false, steps: PhantomData }
+    }
+
+    /// Whether a read may lack appends that were confirmed before it began, as the read of a replica does. Otherwise an append is lost
+    /// if the last read of its list lacks it. [`Isolation::StrictSerializable`] forbids such reads in any case.
+    #[must_use]
+    pub const fn stale_reads(mut self, are_allowed: bool) -> Self {
+        self.has_stale_reads = are_allowed;
+        self
     }
 }
 
@@ -147,19 +156,33 @@ impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> ListAppend<K, V> {
             |level: &Isolation| Some(Cycle::new(*level, &dependencies.shortest_cycle(*level)?, &lists));
         if let Some(cycle) = cycle_at(&self.isolation) {
             let mut weaker = Isolation::ALL.iter().take_while(|level| **level != self.isolation);
-            found.cycles.push(weaker.find_map(cycle_at).unwrap_or(cycle));
+            let at_weaker_level = weaker.find_map(cycle_at);
+            if at_weaker_level.is_none() && self.isolation == Isolation::StrictSerializable {
+                found.advice = Some(IF_NOT_STRICT);
+            }
+            found.cycles.push(at_weaker_level.unwrap_or(cycle));
         }
 
         // At the other levels a transaction is one node, so each order of a graph without cycles orders the appends too.
+        let mut undecided = None;
         if self.isolation == Isolation::SnapshotIsolation && found.is_empty() {
             match unread::search(&lists, &dependencies, steps_max) {
                 Found::Order => {}
                 Found::NoOrder(refutation) => found.cycles = Cycle::cases(&refutation, &lists),
                 Found::Bound(append) => {
                     let key = short(lists.lists[lists.appends[append].list].key);
-                    return Verdict::Unknown(Undecided::UnreadAppends { key });
+                    undecided = Some(Undecided::UnreadAppends { key });
                 }
             }
+        }
+
+        // The weaker levels let such a transaction count as the last one. But a loss is what crashes and fail-overs cause most.
+        if !self.has_stale_reads && found.is_empty() {
+            lists.report_losses(&mut found);
+            found.advice = (!found.is_empty()).then_some(IF_STALE);
+        }
+        if let Some(why) = undecided.filter(|_| found.is_empty()) {
+            return Verdict::Unknown(why);
         }
 
         let has_evidence = lists.reads.iter().any(|read| read.of_others > 0);
@@ -167,3 +190,6 @@ impl<K: Eq + Hash + Debug, V: Eq + Hash + Debug> ListAppend<K, V> {
         found.verdict(history, has_evidence, if_none)
     }
 }
+
+const IF_STALE: &str = "if reads may lag, as on a replica, set `stale_reads = true`, or pass `--stale-reads`";
+const IF_NOT_STRICT: &str = "if the order need not follow real time, set `isolation = \"serializable\"`, or pass `--isolation serializable`";

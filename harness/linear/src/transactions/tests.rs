@@ -6,8 +6,10 @@ use crate::jepsen::tests::report;
 use crate::search_tests::in_turn;
 use crate::*;
 
+/// By the definition of the level alone, under which only the strongest level knows that the transactions do not overlap.
 pub(super) fn judged(transactions: &str, level: Isolation) -> String {
-    report(&lines(transactions), &Options { isolation: Some(level), ..Options::default() })
+    let stale_reads = level != StrictSerializable;
+    report(&lines(transactions), &Options { isolation: Some(level), stale_reads, ..Options::default() })
 }
 
 /// The log of transactions that do not overlap. Each is its steps, behind `!` if it fails or `?` if it has no answer.
@@ -58,6 +60,29 @@ fn each_anomaly_is_named_from_the_weakest_level_on_that_forbids_it() {
             );
         }
     }
+}
+
+#[test]
+fn an_append_that_the_last_read_lacks_is_lost_at_each_level_unless_reads_may_be_stale() {
+    let lost = lines("[a x 1]|[a x 2]|[a x 3]|[r x [1 3]]");
+    for level in [ReadCommitted, SnapshotIsolation, Serializable] {
+        let options = Options { isolation: Some(level), ..Options::default() };
+        let text = report(&lost, &options);
+        assert!(
+            text.starts_with("lost elements: 1\n  2 of the key x: ") && text.contains("`stale_reads = true`"),
+            "{text}"
+        );
+        for kept in ["[a x 1]|[r x []]|[r x [1]]|[a x 2]", "[a x 1]|?[a x 2]|![a x 3]|[r x [1]]"] {
+            assert_eq!(report(&lines(kept), &options), "holds", "{kept}");
+        }
+    }
+    assert_eq!(report(&lost, &Options { stale_reads: true, ..Options::default() }), "holds");
+}
+
+#[test]
+fn transactions_must_be_strictly_serializable_by_default() {
+    let text = report(&lines("[a x 1]|[r x []]|[r x [1]]"), &Options::default());
+    assert!(text.starts_with("stale read") && text.contains("`isolation = \"serializable\"`"), "{text}");
 }
 
 #[test]

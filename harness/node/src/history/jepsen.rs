@@ -50,6 +50,7 @@ fn options(printed: &PrintedModel) -> Result<Options, String> {
     options.initial =
         Value::from_json(&printed.initial.to_string()).ok_or("`initial` is nested too deeply")?;
     options.independent = printed.independent;
+    options.stale_reads = printed.stale_reads;
     options.total = printed.total;
     options.overdraft = printed.overdraft;
     Ok(options)

@@ -46,8 +46,10 @@ pub struct PrintedModel {
     pub initial: serde_json::Value,
     /// Whether each value is a pair of a key and a value.
     pub independent: bool,
-    /// The isolation that transactions must have; serializable if absent.
+    /// The isolation that transactions must have; if absent, the strongest that `stale_reads` allows.
     pub isolation: Option<IsolationLevel>,
+    /// Whether a transaction may miss appends that were confirmed before it began.
+    pub stale_reads: bool,
     /// The total of a bank; that of the first read if absent.
     pub total: Option<i64>,
     /// Whether the balances of a bank may be negative.

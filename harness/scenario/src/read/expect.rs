@@ -4,7 +4,7 @@ use super::choice::Choice;
 use super::fields::Fields;
 use super::program::expected_command;
 use super::schema;
-use crate::model::{BuiltInModel, Expectation, JEPSEN, PrintedModel, Rule, Snapshot};
+use crate::model::{BuiltInModel, Expectation, IsolationLevel, JEPSEN, PrintedModel, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
 const CHECKERS: [&str; 9] = [
@@ -97,6 +97,10 @@ fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
         initial: f.json("initial", "0").about("What a register or a counter holds at first.").or_default(),
         independent: f.flag("independent").about("Each value is a pair of a key and a value.").or_default(),
         isolation: f.word("isolation").about("The isolation that transactions must have.").optional(),
+        stale_reads: f
+            .flag("stale_reads")
+            .about("Transactions may read from a replica that lags.")
+            .or_default(),
         total: f
             .integer("total", 0..=i64::MAX as u64)
             .about("The sum of a bank's balances.")
@@ -105,10 +109,15 @@ fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
         overdraft: f.flag("overdraft").about("A bank's balances may be negative.").or_default(),
     };
 
+    if printed.stale_reads && printed.isolation == Some(IsolationLevel::StrictSerializable) {
+        f.report("stale_reads", "`strict-serializable` forbids stale reads", "remove one of the two keys");
+    }
+
     // The models that each key leaves possible.
-    let keys: [(&str, &[BuiltInModel]); 6] = [
+    let keys: [(&str, &[BuiltInModel]); 7] = [
         ("model", printed.model.as_slice()),
         ("isolation", &[ListAppend]),
+        ("stale_reads", &[ListAppend]),
         ("total", &[Bank]),
         ("overdraft", &[Bank]),
         ("initial", if printed.initial.is_i64() { &[Register, Counter] } else { &[Register] }),

@@ -109,7 +109,7 @@ fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
             { id = "typo", never = "'typo' in nodes[0].states" },
             { id = "port", never = "'port' in nodes[0].states" },
             { id = "sound", never = "'status' in nodes[0].states || 'text' in nodes[0].states" },
-            { id = "audit", run = { on = "all", command = ["true"], contains = "" } },
+            { id = "audit", run = { on = "all", command = ["true"] } },
         ]
         [[process]]
         on = "n"
@@ -125,7 +125,6 @@ fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
         "the probe of `port`",
         "no process or load runs on `gone`",
         "did not run on `gone`",
-        "`contains` is empty",
     ];
     assert_eq!(runs(file, 0, &parts)["warnings"].as_array().map(Vec::len), Some(parts.len()));
 }
@@ -178,8 +177,10 @@ fn audit(command: &str, contains: &str) -> String {
 }
 
 #[test]
-fn an_audit_for_a_bare_number_gets_a_warning() {
-    runs(&audit("'echo', '10'", "0"), 0, &["finds `0` in `10`"]);
+fn an_audit_needs_its_text_as_a_whole_word_and_not_an_empty_one() {
+    runs(&audit("'echo', 'lost: 0'", "0"), 0, &[]);
+    runs(&audit("'echo', 'lost: 10'", "0"), 1, &["the answer lacks"]);
+    runs(&audit("'echo', 'lost: 10'", ""), 2, &["`contains` is empty"]);
 }
 
 #[test]

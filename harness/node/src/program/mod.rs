@@ -7,6 +7,7 @@
 //! | `real` | implements `behaviour::machine` for `namespace`, as `world::sim::programs` does for `sim` |
 //! | `child`, `output` | a command that runs, and its lines |
 //! | `probe` | asks a program whether it is ready, or in a state |
+//! | `words` | finds the text of `contains` in an answer |
 //! | `fault` | runs the commands of a fault |
 //! | `history` | records the operations that a client prints |
 //! | `set_up` | writes a program's files, and runs its `setup` |
@@ -26,6 +27,7 @@ mod real;
 mod restart;
 mod set_up;
 mod template;
+mod words;
 
 pub use fault::FaultAttempt;
 pub use files::{CommandFiles, CommandOf};

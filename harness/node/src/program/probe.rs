@@ -15,6 +15,7 @@ use super::child::{Child, Role};
 use super::files::{CommandFiles, CommandOf, Transcript};
 use super::output::LastLines;
 use super::template::fill;
+use super::words::has_words;
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
 use crate::behaviour::machine::Stdout;
@@ -111,12 +112,17 @@ pub(super) async fn attempt(probe: &Probe, transcript: Option<&Path>, setup: &Se
             .map_err(|miss| Miss { is_denial: miss.is_denial && asks_for_status, ..miss })?,
     };
 
-    let wanted =
-        probe.contains.as_ref().map(|text| fill(text, setup)).transpose().map_err(NoAnswer::Broken)?;
-    let wanted = wanted.as_deref().unwrap_or_default().to_string_lossy();
-    if answer.text.contains(&*wanted) {
+    let Some(wanted) = &probe.contains else { return Ok(answer) };
+    let wanted = fill(wanted, setup).map_err(NoAnswer::Broken)?;
+    let wanted = wanted.to_string_lossy();
+    if wanted.is_empty() {
+        let why = "`contains` is empty, so any output would match; to require no output, use `test -z`";
+        return Err(NoAnswer::Broken(why.to_owned()).into());
+    }
+    if has_words(&answer.text, &wanted) {
         return Ok(answer);
     }
+
     let last = LastLines::default();
     answer.text.lines().for_each(|line| last.push(line));
     let lacks = if probe.contains.as_ref().is_some_and(|text| !text.variables().is_empty()) {

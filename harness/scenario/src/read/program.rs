@@ -229,7 +229,7 @@ impl<'a> Commands<'a> {
 
     fn contains(&self, f: &Fields<'_>) -> Option<Template> {
         let contains = f.value("contains", "leader", &plain_schema, |given| self.scope.template(given));
-        contains.about("A text that the output or the body must have.").optional()
+        contains.about("Whole words or numbers that the output or the body must have.").optional()
     }
 }
 

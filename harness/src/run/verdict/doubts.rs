@@ -6,7 +6,7 @@ use regatta_node::history::{Event, EventKind, NO_PANIC, STATE_ENTERED};
 use regatta_node::world::STATE_DENIED;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, Piece, Rule};
+use regatta_scenario::model::{Expectation, Rule};
 use regatta_scenario::{Scenario, swarm};
 
 use super::RunReport;
@@ -26,8 +26,6 @@ pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verd
         .or_else(|| other().map(str::to_owned))
         .or_else(|| without_state(session, &expectation.rule))
         .or_else(|| hidden_programs(&session.scenario, expectation))
-        .or_else(|| empty_text(&expectation.rule).map(str::to_owned))
-        .or_else(|| bare_number(&expectation.rule))
 }
 
 impl RunReport {
@@ -57,29 +55,6 @@ fn hidden_programs(scenario: &Scenario, expectation: &Expectation) -> Option<Str
     Some(format!(
         "`{NO_PANIC}` cannot see into programs; let {programs} exit at a panic, which fails any run"
     ))
-}
-
-/// A command whose output need only have the empty text.
-fn empty_text(rule: &Rule) -> Option<&'static str> {
-    let Rule::Command { run, .. } = rule else { return None };
-    let is_empty = |piece: &Piece| match piece {
-        Piece::Text(text) => text.is_empty(),
-        Piece::Variable(name) => std::env::var_os(name).is_some_and(|value| value.is_empty()),
-        _ => false,
-    };
-    let advice = "`contains` is empty, so any output matches; to require no output, use `test -z`";
-    run.probe.contains.as_ref()?.0.iter().all(is_empty).then_some(advice)
-}
-
-/// A command whose output need only have some digits. That accepts a count of 10 where 0 is meant.
-fn bare_number(rule: &Rule) -> Option<String> {
-    let Rule::Command { run, .. } = rule else { return None };
-    let [Piece::Text(text)] = run.probe.contains.as_ref()?.0.as_slice() else { return None };
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| {
-        format!(
-            "`contains` also finds `{text}` in `1{text}`; compare the number in the command, as with `test`"
-        )
-    })
 }
 
 /// A rule about a stretch of time that has none.

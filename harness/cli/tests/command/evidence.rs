@@ -184,6 +184,20 @@ fn an_audit_needs_its_text_as_a_whole_word_and_not_an_empty_one() {
 }
 
 #[test]
+fn only_an_audit_that_says_why_it_fails_can_be_set_aside() {
+    for (script, can_be_known) in [("echo no receipt; false", true), ("false", false)] {
+        let folder = Folder::new();
+        folder.write("it.toml", audit(&format!("'sh', '-c', '{script}'"), "ok").replace("namespace", "sim"));
+
+        let ended = folder.regatta(["explore", "it.toml", "--seeds", "0..1", "--no-shrink"]);
+        assert!(
+            ended.code == Some(1) && ended.text.contains("known.") == can_be_known,
+            "{script}: {ended:?}"
+        );
+    }
+}
+
+#[test]
 fn a_failed_audit_does_not_show_a_text_from_the_environment() {
     let run = runs(&audit("'true'", "{{env.PATH}}"), 1, &["a value from the environment"]);
     let findings = run["findings"].to_string();

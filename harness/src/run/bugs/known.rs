@@ -15,7 +15,7 @@ use regatta_scenario::model::Rule;
 use regatta_scenario::secrets::Secrets;
 use regatta_text::name_text;
 
-use super::signature::{Signature, is_silent_exit};
+use super::signature::{Signature, is_silent};
 use super::wording::with_causes;
 use crate::run::verdict::{KnownBugs, RunReport};
 
@@ -83,9 +83,9 @@ pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) 
     report.findings = [new, rest].concat();
 }
 
-/// All standstills have one signature, and so have all silent exits with one status. One of them would hide the others.
+/// All standstills have one signature, and so have all silent exits or audits with one status. One of them would hide the others.
 fn can_be_known(finding: &Finding) -> bool {
-    finding.outcome == Outcome::Fail && finding.kind != Kind::Standstill && !is_silent_exit(&finding.kind)
+    finding.outcome == Outcome::Fail && finding.kind != Kind::Standstill && !is_silent(&finding.kind)
 }
 
 /// The key of `known` that lists a failure: in its real words, whatever the variables are, or with a placeholder for a value.

@@ -70,9 +70,12 @@ impl fmt::Display for Signature {
     }
 }
 
-/// Whether a program has ended without printing why.
-pub(super) fn is_silent_exit(kind: &Kind) -> bool {
-    Exit::of(kind).is_some_and(|exit| last_words(&exit.status, &exit.output).is_empty())
+/// Whether a program has ended, or an audit has failed, without printing why.
+pub(super) fn is_silent(kind: &Kind) -> bool {
+    match kind {
+        Kind::Command { output, .. } => lines(output).is_empty(),
+        _ => Exit::of(kind).is_some_and(|exit| last_words(&exit.status, &exit.output).is_empty()),
+    }
 }
 
 /// The end of a program whose signature has its status and the reason in its output.

@@ -147,10 +147,23 @@ fn still_open(results: &[PairedResult]) -> Vec<&str> {
     // Metrics that only warn do not prolong a gate, unless it has no others.
     let has_blocking = results.iter().any(|result| result.metric.level == Level::Block);
     let deciding = results.iter().filter(|result| !has_blocking || result.metric.level == Level::Block);
+    let failing = failing_in_base(results);
     deciding
         .filter(|result| result.verdict == Verdict::Inconclusive)
+        .filter(|result| !failing.iter().any(|load| is_measured_by(&result.metric, load)))
         .map(|result| &*result.metric.name)
         .collect()
+}
+
+/// The loads that lose clearly more requests in the base.
+fn failing_in_base(results: &[PairedResult]) -> Vec<String> {
+    let improved = results.iter().filter(|result| result.verdict == Verdict::Improved);
+    improved.filter_map(|result| losing_load(&result.metric.name).map(str::to_owned)).collect()
+}
+
+/// Whether it is a time, a rate or a cost of this load.
+fn is_measured_by(metric: &Metric, load: &str) -> bool {
+    losing_load(&metric.name).is_none() && metric.name.split_once('.').is_some_and(|(of, _)| of == load)
 }
 
 /// For a metric that is undecided after so many seconds.
@@ -230,6 +243,17 @@ impl Blocks {
 
         let mut results = judge(&all, gated.iter().map(|metric| self.series(&metric.name)).collect(), &[]);
         results.extend(all[gated.len()..].iter().map(|loss| judge_loss(loss, self.series(&loss.name), &all)));
+
+        // A lost request counts as infinitely slow, so any build would look better than such a base.
+        for load in failing_in_base(&results) {
+            let why = format!(
+                "the base fails requests of `{}` that this build serves, so the two did different work; add a request to the \
+                 load only after the base serves it",
+                name_text(&load)
+            );
+            let of_load = results.iter_mut().filter(|result| is_measured_by(&result.metric, &load));
+            of_load.for_each(|result| result.doubt(std::slice::from_ref(&why)));
+        }
         results
     }
 
@@ -298,6 +322,23 @@ mod tests {
             |errors| judged(&blocks(|_| [100.0, errors])).iter().map(|it| it.verdict).collect::<Vec<_>>();
         assert_eq!(verdicts(3.0), [Verdict::Pass, Verdict::Regression]);
         assert_eq!(verdicts(0.0), [Verdict::Pass]);
+    }
+
+    #[test]
+    fn a_base_that_fails_requests_is_no_measure_and_hides_no_regression() {
+        for (head_us, verdict) in [(50.0, Verdict::Inconclusive), (200.0, Verdict::Regression)] {
+            let mut blocks = blocks(|_| [head_us, 0.0]);
+            for block in &mut blocks.done {
+                block.base.insert("l.errors".to_owned(), 3.0);
+            }
+
+            let results = judged(&blocks);
+            assert_eq!(results[0].verdict, verdict);
+            let says_why =
+                results[0].notes.iter().any(|note| note.starts_with("the base fails requests of `l`"));
+            assert_eq!(says_why, verdict == Verdict::Inconclusive);
+            assert!(still_open(&results).is_empty(), "more blocks would not help");
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::error::{Error, TrialError};
 use crate::profile::Profile;
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
-use crate::tiers::counts::{self, Counts, Tools};
+use crate::tiers::counts::{self, Counts};
 use crate::tiers::exact::{self, ExactResult};
 use crate::tiers::method::{COUNTS, Method, PAIRED, TimeLimit};
 use crate::tiers::paired::{self, Extent, PairedComparison};
@@ -244,9 +244,7 @@ pub fn run_within(
                 return Err(no_suite("the tier `counts`").into());
             }
             let scenario = plan.method.counts();
-            let is_asked_for = !plan.tiers.is_empty() || plan.method.counts.is_some();
-            let tools = if is_asked_for || !paired { Tools::Required } else { Tools::Optional };
-            gate.counts = Some(counts::compare(&base.program, suite, scenario, tools, progress)?);
+            gate.counts = Some(counts::compare(&base.program, suite, scenario, progress)?);
             profile = gate.explain(&base, suite, scenario, progress)?;
         }
         if paired {

@@ -69,19 +69,11 @@ pub struct Growth {
     pub head: f64,
 }
 
-/// Whether a gate can pass without valgrind and strace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tools {
-    Required,
-    Optional,
-}
-
 /// Counts the metrics of a scenario's paired gates for two builds.
 pub(crate) fn compare(
     base: &Program,
     head: &Suite,
     scenario: &Path,
-    tools: Tools,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Counts, Error> {
     let (scenario, metrics) = paired_metrics(scenario, &head.info.vocabulary)?;
@@ -102,9 +94,7 @@ pub(crate) fn compare(
             Err(error @ Error::Trial(TrialError::Interrupted)) => return Err(error),
             // The tool works with the base, so the head is at fault.
             Err(error) if counter.count(base, &lengths).is_ok() => return Err(error),
-            Err(why)
-                if metric.level == Level::Block && (tools == Tools::Required || counter.check().is_ok()) =>
-            {
+            Err(why) if metric.level == Level::Block => {
                 let notes = vec![format!("not counted: {why}")];
                 counts.metrics.push(CountResult { notes, ..judge(metric, [0.0; 2], [0.0; 2]) });
             }

@@ -9,7 +9,7 @@ use crate::caller::Entities;
 use crate::entity::Durable;
 use crate::error::QueryError;
 use crate::host::QueryServer;
-use crate::placement::{mix, query_servers_group};
+use crate::placement::{Layout, mix, query_servers_group};
 use crate::protocol::{Found, Query, Refusal};
 use crate::routes::Routes;
 use crate::time::sleep;
@@ -70,9 +70,17 @@ impl QueryClient {
         }
     }
 
+    fn why_no_server(&self) -> String {
+        match Layout::prevailing(&self.runtime, self.kind) {
+            Some(Layout { store: None, .. }) => {
+                format!("`{}` is hosted in memory, and this needs a store", self.kind)
+            }
+            _ => self.routes.no_host().to_string(),
+        }
+    }
+
     async fn attempt(&self, query: &Query, time_left: Duration) -> Result<Found, Refusal> {
-        let query_server =
-            *self.left.last().ok_or_else(|| Refusal::Unavailable(self.routes.no_host().to_string()))?;
+        let query_server = *self.left.last().ok_or_else(|| Refusal::Unavailable(self.why_no_server()))?;
         let query_server = ServerRef::<QueryServer>::from_pid(query_server);
 
         // That there are no events is no failure, however little time is left.

@@ -139,7 +139,8 @@ impl Service {
     ///
     /// - An entity loses its state when it is unloaded or moves.
     /// - A call whose outcome is unknown is not retried.
-    /// - A handler fails if it sends a message, sets a timer, requests an effect or emits an event. So does a call with an id.
+    /// - A handler fails if it sends a message, sets a timer, requests an effect or emits an event. So do a call with an id,
+    ///   [`Client::wait_until`], feeds and scans.
     /// - When `entities_max` is reached, a call to a new entity waits, and no idle entity is unloaded to make room.
     ///
     /// For kinds with and without a store, host two services on the node.

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::bank::{
     Account, Book, Change, Collect, Compare, Outages, Overdrawn, REMIND_AFTER, Show, open, service,
 };
-use crate::entities::world::{alone, ask, gauge, run, until, until_concern};
+use crate::entities::world::{SHORT, alone, ask, gauge, run, until, until_concern};
 
 async fn show(bank: &Client, key: &str) -> Account {
     bank.call(Account::at(key), Show).await.expect("a reply")
@@ -71,6 +71,10 @@ fn without_a_store_a_rejection_is_undone_and_what_needs_a_store_fails() {
             "{failed:?}"
         );
         assert_eq!(show(&bank, "ann").await.cents, 0);
+
+        let waited =
+            bank.with_timeout(SHORT).wait_until(ann, |_| true).await.expect_err("it reads the store");
+        assert!(waited.to_string().contains("is hosted in memory"), "{waited}");
     });
 }
 

@@ -177,15 +177,16 @@ fn audit(command: &str, contains: &str) -> String {
 }
 
 #[test]
-fn an_audit_needs_its_text_as_a_whole_word_and_not_an_empty_one() {
+fn an_audit_needs_its_text_as_a_whole_word() {
     runs(&audit("'echo', 'lost: 0'", "0"), 0, &[]);
-    runs(&audit("'echo', 'lost: 10'", "0"), 1, &["the answer lacks"]);
-    runs(&audit("'echo', 'lost: 10'", ""), 2, &["`contains` is empty"]);
+    runs(&audit("'echo', 'lost: 10'", "0"), 1, &["only inside a longer word or number"]);
 }
 
 #[test]
 fn only_an_audit_that_says_why_it_fails_can_be_set_aside() {
-    for (script, can_be_known) in [("echo no receipt; false", true), ("false", false)] {
+    for (script, can_be_known) in
+        [("echo no receipt; false", true), ("false", false), ("echo 3; false", false)]
+    {
         let folder = Folder::new();
         folder.write("it.toml", audit(&format!("'sh', '-c', '{script}'"), "ok").replace("namespace", "sim"));
 

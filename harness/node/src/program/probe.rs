@@ -127,6 +127,8 @@ pub(super) async fn attempt(probe: &Probe, transcript: Option<&Path>, setup: &Se
     answer.text.lines().for_each(|line| last.push(line));
     let lacks = if probe.contains.as_ref().is_some_and(|text| !text.variables().is_empty()) {
         "the answer lacks the text of `contains`, which has a value from the environment".to_owned()
+    } else if answer.text.contains(&*wanted) {
+        format!("the answer has {wanted:?} only inside a longer word or number")
     } else {
         format!("the answer lacks {wanted:?}")
     };

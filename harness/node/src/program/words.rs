@@ -11,22 +11,30 @@ pub(super) fn has_words(text: &str, wanted: &str) -> bool {
 }
 
 fn splits_word(text: &str, at: usize) -> bool {
-    let (mut before, mut after) = (text[..at].chars().rev(), text[at..].chars());
-    let [second_before, before, after, second_after] =
-        [before.clone().nth(1), before.next(), after.next(), after.next()].map(|it| it.unwrap_or(' '));
+    let mut earlier = text[..at].chars().rev();
+    let mut later = text[at..].chars();
+    let [before, second_before, after, second_after] =
+        [earlier.next(), earlier.next(), later.next(), later.next()].map(|it| it.unwrap_or(' '));
 
-    let is_sign = before == '-' && after.is_ascii_digit();
-    is_in_word(before) && is_in_word(after)
-        || is_sign
+    let begins_number = matches!(before, '-' | '−' | '.') && after.is_ascii_digit();
+    is_in_word(before) && is_in_word(after) && !ends_with_escape(&text[..at])
+        || begins_number
         || joins(second_before, before, after)
         || joins(before, after, second_after)
 }
 
-/// As in `non-leader` and `0.5`.
+/// A terminal's colour, or a line break in a string of JSON.
+fn ends_with_escape(text: &str) -> bool {
+    let is_parameter = |char: char| char.is_ascii_digit() || char == ';';
+    text.strip_suffix('m').is_some_and(|rest| rest.trim_end_matches(is_parameter).ends_with("\x1b["))
+        || text.strip_suffix(['n', 'r', 't']).is_some_and(|rest| rest.ends_with('\\'))
+}
+
+/// As in `non-leader`, `0.5` and `1,000`. The comma could also separate two numbers, but a wrong failure is the lesser harm.
 fn joins(left: char, mark: char, right: char) -> bool {
     match mark {
         '-' => is_in_word(left) && is_in_word(right),
-        '.' => left.is_ascii_digit() && right.is_ascii_digit(),
+        '.' | ',' => left.is_ascii_digit() && right.is_ascii_digit(),
         _ => false,
     }
 }
@@ -51,6 +59,9 @@ mod tests {
             ("lost=0.5", "lost=0"),
             ("1.5", "5"),
             ("-1", "1"),
+            ("−1", "1"),
+            (".5", "5"),
+            ("lost=1,000", "lost=1"),
         ] {
             assert!(!has_words(text, wanted), "`{wanted}` in `{text}`");
         }
@@ -62,6 +73,8 @@ mod tests {
             ("10 0.", "0"),
             ("lag=-1,ok", "-1"),
             ("ba a a", "a a"),
+            ("\x1b[1;32mOK\x1b[0m", "OK"),
+            (r"a\nok", "ok"),
             ("状态正常。", "正常"),
         ] {
             assert!(has_words(text, wanted), "`{wanted}` in `{text}`");

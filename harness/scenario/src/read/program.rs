@@ -228,7 +228,16 @@ impl<'a> Commands<'a> {
     }
 
     fn contains(&self, f: &Fields<'_>) -> Option<Template> {
-        let contains = f.value("contains", "leader", &plain_schema, |given| self.scope.template(given));
+        let contains = f.value("contains", "leader", &plain_schema, |given| {
+            let template = self.scope.template(given)?;
+            if template.0 == [Piece::Text(String::new())] {
+                given.report(
+                    "`contains` is empty, so any output would match",
+                    "to require no output, use `test -z`",
+                );
+            }
+            Some(template)
+        });
         contains.about("Whole words or numbers that the output or the body must have.").optional()
     }
 }

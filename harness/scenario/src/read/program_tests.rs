@@ -53,6 +53,10 @@ fn each_of_these_is_one_mistake() {
         ("command = ['x']\nfiles = { '../x' = '' }", "`files` cannot have `../x`"),
         ("command = ['x']\nfiles = { '/etc/x' = '' }", "`files` cannot have `/etc/x`"),
         ("command = ['x']\nenv = { 'A=B' = '' }", "`env` cannot have `A=B`"),
+        (
+            "command = ['x']\nready = { command = ['y'], contains = '' }",
+            "`contains` is empty, so any output would match",
+        ),
         ("command = ['x']\nready = {}", "`ready` has no probe"),
         (
             "command = ['x']\nready = { port = 1, contains = 'x' }",

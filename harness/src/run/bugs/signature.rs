@@ -73,7 +73,9 @@ impl fmt::Display for Signature {
 /// Whether a program has ended, or an audit has failed, without printing why.
 pub(super) fn is_silent(kind: &Kind) -> bool {
     match kind {
-        Kind::Command { output, .. } => lines(output).is_empty(),
+        Kind::Command { output, .. } => {
+            lines(output).pop().is_none_or(|line| !line.contains(char::is_alphabetic))
+        }
         _ => Exit::of(kind).is_some_and(|exit| last_words(&exit.status, &exit.output).is_empty()),
     }
 }

@@ -84,7 +84,7 @@ pub(crate) fn runs_default(scenario: &Scenario) -> usize {
 /// `runs_max`. `options.stop` ends the search early, with the smallest scenario so far.
 ///
 /// # Errors
-/// [`ShrinkError`]
+/// The error says why the scenario cannot be reduced.
 pub fn shrink(
     scenario: &Arc<Scenario>,
     options: &RunOptions,

@@ -97,6 +97,7 @@ fn a_lock_is_held_by_one_client_at_a_time() {
         report(&format!("{}{between}{}", done(0, "acquire"), done(1, "acquire")), &Options::default())
     };
 
+    assert!(report(&done(0, "acquire"), &Options::default()).contains("no lock was acquired twice"));
     assert_eq!(judged(&done(0, "release")), "holds");
     assert_eq!(judged("0 :invoke :release nil|0 :info :release nil|"), "holds");
     assert_eq!(

@@ -83,7 +83,7 @@ fn main() -> ExitCode {
         a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
         a_node_in_another_os_process_keeps_its_data_and_reports_its_macros,
         an_operation_that_ends_with_its_node_counts_in_every_world,
-        a_run_in_which_most_operations_fail_says_so_and_its_file_can_demand_more,
+        a_run_fails_if_most_operations_do_and_its_file_can_demand_more_or_less,
         explore_tolerates_a_fault_that_does_nothing_also_in_the_file_as_it_is_written,
         audits_wait_for_rest_and_find_what_the_faults_of_an_outside_service_do,
         a_service_in_ordinary_rust_has_the_same_digests_in_each_start_and_with_any_jobs,
@@ -95,7 +95,7 @@ fn main() -> ExitCode {
         the_report_has_only_the_last_of_the_waits_that_have_ended,
         code_that_holds_its_thread_until_a_time_or_an_answer_goes_on,
         a_run_that_does_not_repeat_names_the_thread_or_the_socket,
-        a_panic_in_a_task_is_a_finding_in_every_world,
+        a_panic_in_a_task_or_a_thread_is_a_finding_in_every_world,
         a_service_that_ends_its_program_fails_its_run_and_no_other,
         a_simulation_whose_program_ends_leaves_a_folder_that_replays,
         waiting_for_a_moment_leaves_the_digest_as_it_is,
@@ -155,7 +155,7 @@ fn main() -> ExitCode {
         a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages,
         power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen,
         a_failed_run_says_what_each_file_has_lost_and_keeps_the_files,
-        explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewhere,
+        explore_cuts_the_power_of_a_service_with_files_unless_its_file_opts_out,
         a_file_that_arrives_or_is_refilled_keeps_only_what_was_synced,
         a_sync_of_all_files_covers_only_what_its_own_node_has_staged,
         files_and_folders_have_virtual_times_which_a_crash_keeps,
@@ -483,18 +483,18 @@ fn an_operation_that_ends_with_its_node_counts_in_every_world() {
     assert!(text.contains("3 passed"), "{text}");
 }
 
-fn a_run_in_which_most_operations_fail_says_so_and_its_file_can_demand_more() {
+fn a_run_fails_if_most_operations_do_and_its_file_can_demand_more_or_less() {
     let project = |more: &str| {
         let client = "process = [{ on = 'n', behaviour = 'unlucky', args = { every_ms = 5 } }]";
         let expect = format!("expect = [{{ id = 'right', history = 'unlucky'{more} }}]");
         Project::with(&[("a/it", &format!("{SIM}\n{client}\n{expect}"))])
     };
 
-    let text = project("").suite("regatta run", 0);
-    assert!(text.contains("operations of `unlucky` were answered, so the run proves little"), "{text}");
-    assert!(!project(", answered = '5%'").suite("regatta run", 0).contains("proves little"));
+    let text = project("").suite("regatta run", 1);
+    assert!(text.contains("operations of `unlucky` were answered while no fault was in force"), "{text}");
+    project(", answered = '5%'").suite("regatta run", 0);
 
     let demanding = project(", answered = '90%'");
     assert!(demanding.suite("regatta run", 1).contains("were answered, and `answered` is 0.9"));
-    demanding.suite("regatta explore --seeds 1..4", 0);
+    project(", answered = '15%'").suite("regatta explore --seeds 1..4", 0);
 }

@@ -140,7 +140,7 @@ fn write_scenario(random: &mut fastrand::Rng) -> String {
         let has_majority = format!("n.name in {candidates:?} && n.connections.size() >= {}", count / 2);
         let holds = "'leader' in n.names && n.names['leader'] == n.name";
         step(format!(
-            "await = '''!nodes.exists(n, {has_majority}) || nodes.exists(n, {holds})'''\nwithin = '6s'"
+            "await = '''!nodes.exists(n, {has_majority}) || nodes.exists(n, {holds})'''\nwithin = '6s'\ntolerate = ['missing-evidence']"
         ));
     }
     text

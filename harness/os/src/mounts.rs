@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-/// A node's own folder that keeps its files at a restart.
+/// A node's own folder that keeps its files at a restart, unless the power was cut.
 pub const TMP: &str = "/tmp";
 /// A node's own folder that loses them.
 pub const RUN: &str = "/run";
@@ -43,7 +43,7 @@ pub struct OwnFolder {
 impl Visible {
     /// Makes both folders within `folder`, for one start of a node. Leaves out a folder that is shared as a whole.
     pub fn prepare(&self, folder: &Path) -> io::Result<Vec<OwnFolder>> {
-        let tmp = folder.join("tmp");
+        let tmp = own_tmp(folder);
         fs::create_dir_all(&tmp)?;
         fs::set_permissions(&tmp, Permissions::from_mode(STICKY_FOR_ALL))?;
         let run = own_run(folder);
@@ -91,7 +91,12 @@ impl Visible {
     }
 }
 
-/// Where [`Visible::prepare`] makes the node's `/run`.
+/// Where [`Visible::prepare`] makes the node's `/tmp`.
+pub(crate) fn own_tmp(folder: &Path) -> PathBuf {
+    folder.join("tmp")
+}
+
+/// The same for its `/run`.
 pub(crate) fn own_run(folder: &Path) -> PathBuf {
     folder.join("run")
 }

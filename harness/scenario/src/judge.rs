@@ -217,18 +217,7 @@ mod tests {
     use crate::condition::Ids;
 
     fn expectation(rule: Rule) -> Expectation {
-        Expectation {
-            id: "e".to_owned(),
-            line: 1,
-            kind: "rule",
-            rule,
-            since: None,
-            until: None,
-            despite: None,
-            answered: None,
-            printed: crate::model::PrintedModel::default(),
-            except: Vec::new(),
-        }
+        Expectation { kind: "rule", rule, ..Expectation::implied("e".to_owned(), "") }
     }
 
     fn condition(source: &str) -> Condition {

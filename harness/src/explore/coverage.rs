@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::evidence::{CheckResult, Examined};
 use regatta_scenario::document::explore::{self, UnjudgedCheck};
-use regatta_scenario::model::Tolerance;
-use regatta_scenario::swarm::{ANSWERS_AGAIN, NO_PANIC};
+use regatta_scenario::model::{DiskFault, NO_PANIC, Tolerance};
+use regatta_scenario::swarm::ANSWERS_AGAIN;
 use regatta_text::plural;
 
 use super::failed_faults::FailedFaults;
@@ -33,9 +33,9 @@ pub(super) struct Coverage {
     undone: BTreeMap<(String, Undone), u64>,
     failed_faults: FailedFaults,
     notes: Remarks,
-    warnings: Remarks,
-    /// The first note of any run that says why power cuts were turned off.
+    /// Why the first power cuts that could lose nothing were only crashes.
     not_cut: Option<String>,
+    has_cut_files: bool,
 }
 
 #[derive(Default)]
@@ -49,6 +49,8 @@ struct Counts {
     met_added_faults: bool,
     /// Whether `explore` has added it to a run to which it does not apply.
     is_needless: bool,
+    /// Whether it is the model of a client, and the file does not name it.
+    is_implied_model: bool,
 }
 
 impl Counts {
@@ -78,6 +80,7 @@ impl Coverage {
         for expectation in &report.scenario.expectations {
             let Some(counts) = self.counts_of(&expectation.id) else { continue };
             counts.met_added_faults |= has_added_faults;
+            counts.is_implied_model = expectation.is_implied() && expectation.checker() != Some(NO_PANIC);
             if is_needless(report, &expectation.id) {
                 counts.is_needless = true;
                 continue;
@@ -102,14 +105,13 @@ impl Coverage {
         }
 
         self.failed_faults.add(report, seed);
-        if self.not_cut.is_none() {
-            let note = report.notes.iter().find(|note| note.kind == RemarkKind::NotCut);
-            self.not_cut = note.map(|note| note.text.clone());
-        }
+        let not_cut = report.notes.iter().find(|note| note.kind == RemarkKind::NotCut);
+        self.not_cut = self.not_cut.take().or(not_cut.map(|note| note.text.clone()));
+        self.has_cut_files |=
+            not_cut.is_none() && report.effective_faults().contains_key(DiskFault::PowerCut.name());
         if report.outcome == Outcome::Pass {
             let notes = report.notes.iter().filter(|note| note.kind != RemarkKind::NotCut);
             self.notes.add(notes, report, seed, has_added_faults);
-            self.warnings.add(report.warnings.iter(), report, seed, has_added_faults);
         }
     }
 
@@ -172,20 +174,46 @@ impl Coverage {
                 Undone::NotReached => tolerated.not_reached = *runs,
             }
         }
-        shown.notes = self.notes.shown();
-        shown.notes.extend(self.not_cut.clone().or_else(|| source.untested_files()));
-        shown.warnings = self.warnings.shown();
-        if source.rehearsed().is_some_and(|(file, _)| file.tolerates(Tolerance::IdleFaults)) {
-            shown.warnings.extend(self.failed_faults.untested());
+        self.report_gaps(source, shown);
+    }
+
+    /// Writes what no run has tested. That makes the search invalid, unless the file tolerates it.
+    fn report_gaps(&self, source: &Source, shown: &mut explore::Source) {
+        let tolerates = |tolerance| source.written().is_some_and(|file| file.tolerates(tolerance));
+        let mut idle = Vec::from_iter(self.failed_faults.untested());
+        let not_cut = self
+            .not_cut
+            .iter()
+            .map(|why| format!("{why}; to explore without power cuts, write `disk_faults = []`"));
+        if self.has_cut_files {
+            shown.notes.extend(self.not_cut.clone());
         } else {
-            shown.untested_faults = self.failed_faults.untested().collect();
+            idle.extend(not_cut);
         }
         if self.runs_with_added_faults > 0 && self.runs_with_faults == 0 {
-            shown.warnings.push(format!(
+            idle.push(format!(
                 "no added fault has reached anything in {}; explore more seeds or other `--faults`, \
                  and keep clients working on nodes of their own",
                 plural(self.runs_with_added_faults, "run")
             ));
+        }
+
+        // These are judged only without added faults, or `untested_checks` would name them.
+        let own = source.written().into_iter().flat_map(|file| &file.expectations);
+        let blind = own.filter(|it| !it.tolerate.contains(&Tolerance::MissingEvidence)).filter(|it| {
+            let counts = self.checks.get(&it.id).filter(|counts| !counts.met_added_faults);
+            counts.is_some_and(|counts| counts.judged == 0 && counts.skipped.contains_key(&Skip::NoSubject))
+        });
+        let blind = blind.map(|it| format!("the expectation `{}` could not have failed in any run", it.id));
+
+        let idle = idle.into_iter().map(|text| (Some(Tolerance::IdleFaults), text));
+        let blind = blind.map(|text| (Some(Tolerance::MissingEvidence), text));
+        for (needs, text) in self.notes.shown().into_iter().chain(idle).chain(blind) {
+            if needs.is_none_or(tolerates) {
+                shown.notes.push(text);
+            } else {
+                shown.untested_faults.push(text);
+            }
         }
     }
 
@@ -212,20 +240,15 @@ impl Coverage {
 
             // An added check need not apply to the file. But no `run` step may switch off the check for recovery.
             let is_hindered = id == ANSWERS_AGAIN && counts.skipped.contains_key(&Skip::FailedStep);
-            runs.is_required |= counts.met_faults && (self.is_of_generator || is_hindered);
+            runs.is_required |=
+                counts.met_faults && (self.is_of_generator || is_hindered || counts.is_implied_model);
         }
     }
 }
 
-/// Whether this is a check that `explore` adds to any file, and that has no subject in this one.
+/// Whether this is the check for recovery, which `explore` adds before it knows whether the file has clients, and there are none.
 fn is_needless(report: &RunReport, id: &str) -> bool {
-    let processes = &report.scenario.processes;
-    let has_no_subject = match id {
-        NO_PANIC => !processes.is_empty() && processes.iter().all(|it| it.program.is_some()),
-        // With a client, its evidence is a number of answers.
-        ANSWERS_AGAIN => true,
-        _ => false,
-    };
+    // With a client, its evidence is a number of answers.
     let mut checks = report.evidence.iter().flat_map(|evidence| &evidence.checks);
-    has_no_subject && checks.any(|it| it.id == id && it.result == CheckResult::Held(Examined::Ran))
+    id == ANSWERS_AGAIN && checks.any(|it| it.id == id && it.result == CheckResult::Held(Examined::Ran))
 }

@@ -1,21 +1,17 @@
 //! What a file itself explains of the failures in its rehearsal. Any other failure there is a finding.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use regatta_node::history::{EVENTS_MAX, Event, EventKind, NO_PANIC, masked, panics};
+use regatta_node::history::{EVENTS_MAX, Event, EventKind, panics};
 use regatta_scenario::Scenario;
-use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{Action, Address, AttachQuery, Effect, Process, Rule, Target, Trust};
+use regatta_scenario::model::{Action, AttachQuery, Effect, Target, Trust};
 use regatta_scenario::swarm;
 
-/// How long after a step a panic counts as its effect. That is enough for a message to cross a slow network.
-const EFFECT_WITHIN: Duration = Duration::from_secs(1);
+use crate::run::RECOVERS_WITHIN;
+
 /// A name that has changed so shortly before the end may not have reached every node.
 const NAMES_SPREAD_WITHIN: Duration = Duration::from_secs(5);
-/// A correct cluster may need this long to notice that a node is gone, and to take over its work.
-const RECOVERS_WITHIN: Duration = Duration::from_secs(10);
 const SHORT_CALM: &str = "`calm` is too short for a recovery";
 /// A network that loses this share of its packets can keep nodes from staying connected.
 const HEAVY_LOSS: f64 = 0.1;
@@ -34,50 +30,9 @@ pub(super) struct Rehearsed<'a> {
 }
 
 impl Rehearsed<'_> {
-    /// The messages of the panics that the file causes or expects.
-    pub(super) fn intended_panics(&self) -> Vec<String> {
-        // A file with a check of its own says which panics it accepts.
-        let mut rules = self.scenario.expectations.iter().map(|it| &it.rule);
-        if rules.any(|rule| matches!(rule, Rule::History(checker) if checker == NO_PANIC)) {
-            return Vec::new();
-        }
-
-        // Only the first panic of each origin decides: a panic that keeps coming is bound to follow some step.
-        let mut seen = BTreeSet::new();
-        let mut firsts: BTreeMap<String, Vec<&Event>> = BTreeMap::new();
-        for event in self.events {
-            let (EventKind::Exited { label: origin, .. } | EventKind::TaskPanicked { place: origin, .. }) =
-                &event.kind
-            else {
-                continue;
-            };
-            let Some(message) = panics::message(event).map(masked) else { continue };
-            if seen.insert((message.clone(), masked(origin))) {
-                firsts.entry(message).or_default().push(event);
-            }
-        }
-
-        // A message such as that of `unwrap` is excused only if it has no other origin.
-        let intended = firsts.values().filter(|panics| self.are_intended(panics));
-        intended.filter_map(|panics| panics::message(panics[0])).map(str::to_owned).collect()
-    }
-
-    /// Whether the file accounts for each of these panics, which have one message and are in order of time.
-    fn are_intended(&self, panics: &[&Event]) -> bool {
-        // A linked process ends with the reason of the process that has panicked.
-        let is_passed_on = |before: &Event, exit: &Event| {
-            matches!(exit.kind, EventKind::Exited { .. })
-                && Duration::from_nanos(exit.at_ns - before.at_ns) <= EFFECT_WITHIN
-        };
-        panics.iter().enumerate().all(|(index, panic)| {
-            self.causes(panic) || self.expects(panic) || index > 0 && is_passed_on(panics[index - 1], panic)
-        })
-    }
-
     /// Why an expectation that `explore` only assumes need not hold in this file; `None` if it must hold.
     pub(super) fn excuse(&self, id: &str, finding: &Finding) -> Option<String> {
         let cause = match id {
-            swarm::NO_PANIC => return None,
             _ if finding.outcome == Outcome::Invalid => return Some(finding.message.clone()),
             swarm::CONVERGES => self.barrier().or_else(|| self.unrest())?,
             swarm::ANSWERS_AGAIN => self.barrier().or_else(|| self.outage())?,
@@ -85,75 +40,6 @@ impl Rehearsed<'_> {
             _ => return Some("false after a calm phase, even without added faults".to_owned()),
         };
         Some(format!("false without added faults, and {cause}"))
-    }
-
-    /// Whether a step has just addressed the process that panics, or has given an order.
-    fn causes(&self, panic: &Event) -> bool {
-        let mut recent = BTreeSet::new();
-        for Event { at_ns, kind } in self.events.iter().take_while(|event| *event != panic) {
-            match kind {
-                EventKind::StepStarted { step } => drop(recent.insert(*step)),
-                EventKind::StepEnded { step, .. }
-                    if Duration::from_nanos(panic.at_ns.saturating_sub(*at_ns)) > EFFECT_WITHIN =>
-                {
-                    recent.remove(step);
-                }
-                _ => {}
-            }
-        }
-
-        recent.into_iter().any(|step| match (&self.scenario.steps[step].action, &panic.kind) {
-            // Only the behaviour knows what the order means. It may be to crash a child.
-            (Action::Act { with, .. }, EventKind::Exited { .. }) if !with.is_null() => true,
-            (Action::Act { process, with }, EventKind::TaskPanicked { node: Some(node), .. }) => {
-                !with.is_null()
-                    && self.scenario.processes.iter().any(|it| it.label == *process && it.on == *node)
-            }
-            (Action::Act { process, .. }, EventKind::Exited { label, .. }) => process == label,
-            (Action::Spawn(spawn), EventKind::Exited { label, .. }) => spawn.label == *label,
-            (
-                Action::Send { to, .. } | Action::Call { to, .. } | Action::Exit { to, .. },
-                EventKind::Exited { label, .. },
-            ) => self.is_address_of(to, label),
-            _ => false,
-        })
-    }
-
-    fn is_address_of(&self, address: &Address, label: &str) -> bool {
-        let (Address::Label(name) | Address::Global(name) | Address::Local { name, .. }) = address;
-        let declared =
-            self.scenario.processes.iter().map(|Process { label, name, global, .. }| (label, [name, global]));
-        let spawned = self.actions().filter_map(|action| match action {
-            Action::Spawn(spawn) => Some((&spawn.label, [&spawn.name, &spawn.global])),
-            _ => None,
-        });
-        let mut names =
-            declared.chain(spawned).filter(|(own, _)| *own == label).flat_map(|(_, names)| names).flatten();
-        // A process without a label is reported by its name.
-        name == label || names.any(|own| own == name)
-    }
-
-    /// Whether the panic is in `downs`, and the file waits for something there.
-    fn expects(&self, panic: &Event) -> bool {
-        let EventKind::Exited { reason: exit, .. } = &panic.kind else { return false };
-        let awaited = self.actions().filter_map(|action| match action {
-            Action::Await { condition, .. } => Some(condition),
-            _ => None,
-        });
-        let rules = self.scenario.expectations.iter().map(|it| &it.rule);
-        let demanded = rules
-            .filter(|rule| !matches!(rule, Rule::Always(_) | Rule::Never(_)))
-            .filter_map(Rule::condition);
-
-        // A condition that looks for another reason, such as a lost connection, expects no panic.
-        let may_expect = |condition: &Condition| {
-            let has = |wanted: &str| condition.words().any(|word| word == wanted);
-            has("downs") && (has("panic") || !["noconnection", "noproc", "killed"].into_iter().any(has))
-        };
-
-        // The reason of an exit may be shortened.
-        awaited.chain(demanded).any(may_expect)
-            && self.has(|kind| matches!(kind, EventKind::Notified { reason, .. } if reason.starts_with(exit)))
     }
 
     /// What keeps nodes from reaching each other even after all faults have ended.
@@ -217,7 +103,10 @@ impl Rehearsed<'_> {
         } else if self.has_short_calm() {
             Some(SHORT_CALM)
         } else {
-            (!self.intended_panics().is_empty()).then_some("the file lets a process panic")
+            let mut intended = self.scenario.expectations.iter().map(|it| &it.except);
+            let has_panicked =
+                intended.any(|except| self.events.iter().any(|it| panics::is_among(it, except)));
+            has_panicked.then_some("the file lets a process panic")
         }
     }
 

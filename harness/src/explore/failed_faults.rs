@@ -66,7 +66,7 @@ fn why_failed<'a>(report: &'a RunReport, name: &str) -> Option<&'a str> {
     let subject = Subject::Fault { name: Some(name.to_owned()) };
     let not_started =
         report.findings.iter().find(|found| found.subject == subject).map(|found| found.message.as_str());
-    let failed = report.warnings.iter().find_map(|warning| match &warning.kind {
+    let failed = report.notes.iter().find_map(|note| match &note.kind {
         RemarkKind::FailedFault { name: failed, why } if failed == name => Some(why.as_str()),
         _ => None,
     });

@@ -21,20 +21,34 @@ pub(super) struct Rehearsal {
     pub(super) swarm: Swarm,
     /// For each id, why that expectation is left out or weakened, as far as the run has shown it.
     reasons: BTreeMap<String, String>,
-    /// Whether a node has had a file below `Setup::data_path`.
-    pub(super) has_real_files: bool,
+    /// Whether a node has had a file in its data folder.
+    has_real_files: bool,
+    /// The faults that its seeds add.
+    pub(super) families: Vec<FaultFamily>,
 }
 
 impl Rehearsal {
-    /// Rehearses a file for faults of these families. Also returns a run that has failed without added faults, if there is one.
+    /// Rehearses a file for faults of these families, and for power cuts if it `may_cut` and the service turns out to have files.
+    /// Also returns a run that has failed without added faults, if there is one.
     pub(super) fn of(
         file: &Scenario,
         families: &[FaultFamily],
+        may_cut: bool,
         options: &RunOptions,
     ) -> (Self, Option<RunReport>) {
-        let mut rehearsal = Self { swarm: Swarm::new(file), reasons: BTreeMap::new(), has_real_files: false };
+        let mut rehearsal = Self {
+            swarm: Swarm::new(file),
+            reasons: BTreeMap::new(),
+            has_real_files: false,
+            families: families.to_vec(),
+        };
         rehearsal.swarm.allow(families);
         let failed = rehearsal.play(file, options);
+
+        // Following each call on a file costs time, and only a run that does so sees the writes at which cuts are aimed.
+        if may_cut && rehearsal.has_real_files {
+            return Self::of(file, &[families, &[FaultFamily::PowerCut]].concat(), false, options);
+        }
         (rehearsal, failed)
     }
 
@@ -98,13 +112,6 @@ impl Rehearsal {
         // The swarm keeps what the file asks for.
         excused.retain(|id, _| !self.judges(id));
         self.reasons.extend(excused);
-
-        let panics = run.intended_panics();
-        if !panics.is_empty() {
-            self.swarm.excuse_panics(&panics);
-            let reason = format!("the file causes or expects these panics, so they are excused: {panics:?}");
-            self.reasons.insert(swarm::NO_PANIC.to_owned(), reason);
-        }
 
         let states = artifacts.events.iter().filter_map(|event| match &event.kind {
             EventKind::Recorded { kind, value, .. } if kind == STATE_ENTERED => {

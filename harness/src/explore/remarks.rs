@@ -1,10 +1,12 @@
-//! Which notes and warnings of passing runs say something about the whole search.
+//! Which notes of passing runs say something about the whole search.
 //!
 //! Random faults often leave something untested in one run. That matters only if no comparable run has tested it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use regatta_node::history::masked;
+use regatta_scenario::Words;
+use regatta_scenario::model::Tolerance;
 use regatta_text::plural;
 
 use super::tally::kind_of;
@@ -12,6 +14,8 @@ use crate::run::{Remark, RemarkKind, RunReport};
 
 /// The most remarks that are told apart.
 const REMARKS_MAX: usize = 10_000;
+/// In fewer runs, added faults may keep something from being tested by chance.
+const UNTESTED_RUNS_MIN: u64 = 6;
 
 /// Runs that are comparable.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +36,7 @@ impl Class {
     }
 }
 
-/// The notes, or the warnings, of the passing runs of one source.
+/// The notes of the passing runs of one source.
 #[derive(Default)]
 pub(super) struct Remarks {
     runs: BTreeMap<Class, u64>,
@@ -43,7 +47,7 @@ pub(super) struct Remarks {
 
 /// A remark, and the runs that have had it.
 struct Counted {
-    is_sign_of_bug: bool,
+    kind: RemarkKind,
     /// As the run with the lowest seed has it.
     text: String,
     seed: u64,
@@ -74,7 +78,7 @@ impl Remarks {
         // Remarks of one run that differ only in numbers, as those about `n1` and `n2` do, stay apart.
         let mut repeats: BTreeMap<String, u64> = BTreeMap::new();
         // The search has its own lines for the checks and faults that those leave out.
-        let remarks = remarks.filter(|remark| !(has_added_faults && is_usual_under_faults(&remark.kind)));
+        let remarks = remarks.filter(|remark| !(has_added_faults && remark.kind.is_usual_under_faults()));
         for Remark { kind, text } in remarks {
             let shape = masked(text);
             let repeat = repeats.entry(shape.clone()).and_modify(|it| *it += 1).or_default();
@@ -84,7 +88,7 @@ impl Remarks {
                 continue;
             }
             let new = || Counted {
-                is_sign_of_bug: is_sign_of_bug(kind),
+                kind: kind.clone(),
                 text: text.clone(),
                 seed,
                 varies: false,
@@ -100,28 +104,26 @@ impl Remarks {
         }
     }
 
-    /// Those that all runs of some class have had, and each sign of a bug.
-    pub(super) fn shown(&self) -> Vec<String> {
-        let shown = self.all.values().filter_map(|Counted { is_sign_of_bug, text, seed, varies, runs }| {
+    /// Those that all runs of some class have had, and each restart. What no run has tested comes with the tolerance that it needs.
+    pub(super) fn shown(&self) -> Vec<(Option<Tolerance>, String)> {
+        let shown = self.all.values().filter_map(|Counted { kind, text, seed, varies, runs }| {
             let (count, all) = (runs[&Class::All], self.runs[&Class::All]);
+            let needs = match kind {
+                RemarkKind::Untested(word) if count == all && all >= UNTESTED_RUNS_MIN => {
+                    Tolerance::from_name(word)
+                }
+                _ => None,
+            };
             if count == all && !varies {
-                return Some(text.clone());
+                return Some((needs, text.clone()));
             }
             let is_common =
                 runs.iter().any(|(class, runs)| *runs >= class.runs_min() && *runs == self.runs[class]);
-            (is_common || *is_sign_of_bug)
-                .then(|| format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run")))
+            let text = format!("in {count} of {}, as with seed {seed}: {text}", plural(all, "passing run"));
+            (is_common || *kind == RemarkKind::Restarted).then_some((needs, text))
         });
-        let more = (self.left_out > 0).then(|| format!("{} more were too many to compare", self.left_out));
+        let more =
+            (self.left_out > 0).then(|| (None, format!("{} more were too many to compare", self.left_out)));
         shown.chain(more).collect()
     }
-}
-
-/// Random faults do this to any service: steps fail, and strikes find no node.
-const fn is_usual_under_faults(kind: &RemarkKind) -> bool {
-    matches!(kind, RemarkKind::ToleratedStep | RemarkKind::SkippedCheck | RemarkKind::MissedAim)
-}
-
-const fn is_sign_of_bug(kind: &RemarkKind) -> bool {
-    matches!(kind, RemarkKind::HalfRecovered | RemarkKind::Restarted | RemarkKind::MayLoop)
 }

@@ -13,9 +13,8 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use regatta_node::behaviour::Generator;
-use regatta_node::history::NO_PANIC;
 use regatta_os::linked;
-use regatta_scenario::model::{DiskFault, Fault, FaultFamily, FaultKind, NodeFault, Rule, Tolerance};
+use regatta_scenario::model::{Expectation, FaultFamily, NO_PANIC, Rule, Tolerance};
 use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
 
@@ -48,6 +47,8 @@ enum Kind {
         families: Vec<FaultFamily>,
         /// Whether `--faults` has left none out.
         wants_all: bool,
+        /// Whether seeds also add power cuts if the service has files.
+        may_cut: bool,
         /// Made by the first seed that needs it, because that takes a run.
         rehearsal: Box<OnceLock<Rehearsal>>,
     },
@@ -79,11 +80,21 @@ impl Source {
             families.retain(|family| is_asked_for(family) || !misses(*family));
         }
         families.extend(has_commands.then_some(FaultFamily::Command));
+        let may_cut = has_disks
+            && wants_all
+            && !scenario.lists_disk_faults
+            && !families.contains(&FaultFamily::PowerCut);
         let snapshots = Mutex::new(snapshots_of(&scenario));
         Self {
             name,
             checks_little: !has_own_check(&scenario) && body_checks(&scenario).is_empty(),
-            kind: Kind::File { scenario: Arc::new(scenario), families, wants_all, rehearsal: Box::default() },
+            kind: Kind::File {
+                scenario: Arc::new(scenario),
+                families,
+                wants_all,
+                may_cut,
+                rehearsal: Box::default(),
+            },
             snapshots,
         }
     }
@@ -104,9 +115,9 @@ impl Source {
                     .map_err(|panic| format!("the generator panicked: {}", panic_text(&*panic)))?;
                 read(Path::new(&format!("{}.toml", self.name)), &text, seed, options)?
             }
-            Kind::File { scenario, families, rehearsal, .. } => {
-                let Rehearsal { swarm, .. } = rehearsal.get_or_init(|| {
-                    let (rehearsal, failed) = Rehearsal::of(scenario, families, options);
+            Kind::File { scenario, families, may_cut, rehearsal, .. } => {
+                let Rehearsal { swarm, families, .. } = rehearsal.get_or_init(|| {
+                    let (rehearsal, failed) = Rehearsal::of(scenario, families, *may_cut, options);
                     failed.into_iter().for_each(failed_rehearsal);
                     rehearsal
                 });
@@ -159,43 +170,27 @@ impl Source {
 
     /// The names of the file's own checks that must hold under some of the faults that the search asks for.
     pub(super) fn checks_under_faults(&self) -> Vec<String> {
-        let Kind::File { scenario, families, rehearsal, .. } = &self.kind else { return Vec::new() };
-        let Some(Rehearsal { swarm, .. }) = rehearsal.get() else { return Vec::new() };
-        let own = scenario.expectations.iter().map(|it| it.id.clone());
-        own.filter(|id| swarm.must_hold(id, families) || self.lacks_faults_for(id))
-            .chain(body_checks(scenario))
-            .collect()
+        let Some((scenario, Rehearsal { swarm, families, .. })) = self.rehearsed() else { return Vec::new() };
+        let is_due = |it: &&Expectation| {
+            // These count although no run with added faults can have them, so that the search does not pass without them.
+            let is_invariant = matches!(it.rule, Rule::Always(_) | Rule::Never(_)) && it.despite.is_none();
+            is_invariant || swarm.must_hold(&it.id, families) || self.lacks_faults_for(&it.id)
+        };
+        let own =
+            scenario.expectations.iter().filter(|it| !it.tolerate.contains(&Tolerance::MissingEvidence));
+        own.filter(is_due).map(|it| it.id.clone()).chain(body_checks(scenario)).collect()
     }
 
     /// Whether an expectation must hold only under faults that the file does not allow, in a search with all faults.
     pub(super) fn lacks_faults_for(&self, id: &str) -> bool {
-        let Kind::File { families, rehearsal, wants_all: true, .. } = &self.kind else { return false };
+        let Kind::File { rehearsal, wants_all: true, .. } = &self.kind else { return false };
         rehearsal
             .get()
-            .is_some_and(|it| it.swarm.must_hold(id, &OPTIONAL) && !it.swarm.must_hold(id, families))
+            .is_some_and(|it| it.swarm.must_hold(id, &OPTIONAL) && !it.swarm.must_hold(id, &it.families))
     }
 
     pub(super) const fn is_generator(&self) -> bool {
         matches!(self.kind, Kind::Generator(_))
-    }
-
-    /// Says that the service has real files, if its seeds add no power cuts.
-    pub(super) fn untested_files(&self) -> Option<String> {
-        let Kind::File { scenario, families, rehearsal, .. } = &self.kind else { return None };
-        let is_cut = |fault: &Fault| matches!(fault.kind, FaultKind::Nodes(NodeFault::PowerCut, _));
-        if !rehearsal.get()?.has_real_files
-            || families.contains(&FaultFamily::PowerCut)
-            || scenario.faults().any(is_cut)
-        {
-            return None;
-        }
-        let remedy = if scenario.disk_faults.contains(&DiskFault::PowerCut) {
-            "add `power-cut` to `--faults`"
-        } else {
-            "add `disk_faults = [\"power-cut\"]` to the file"
-        };
-        let place = if scenario.has_only_commands() { "its data folder" } else { "`Setup::data_path`" };
-        Some(format!("the service has files in {place} that no power cut has tested; {remedy}"))
     }
 
     /// The ids of the snapshots, which no run takes, each with the reason.
@@ -208,8 +203,8 @@ impl Source {
 /// Whether a file has an expectation that is judged under added faults, other than the check for panics.
 fn has_own_check(scenario: &Scenario) -> bool {
     let swarm = Swarm::new(scenario);
-    let judged = scenario.expectations.iter().filter(|own| swarm.judged().any(|id| id == own.id));
-    judged.map(|own| &own.rule).any(|rule| !matches!(rule, Rule::History(name) if name == NO_PANIC))
+    let mut judged = scenario.expectations.iter().filter(|own| swarm.judged().any(|id| id == own.id));
+    judged.any(|own| own.checker() != Some(NO_PANIC))
 }
 
 fn snapshots_of(scenario: &Scenario) -> Vec<String> {

@@ -11,11 +11,13 @@ use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
+use regatta_scenario::model::Rule;
+use regatta_scenario::swarm::Swarm;
 
 use super::coverage::Coverage;
 use super::known;
 use super::source::Source;
-use crate::run::{RunReport, Signature, Undone, line_to_set_aside};
+use crate::run::{RunReport, Signature, Undone, line_to_set_aside, why_not_known};
 
 /// The most findings that are told apart. Runs with others are only counted.
 const FINDINGS_MAX: usize = 100;
@@ -265,7 +267,31 @@ pub(super) fn describe(discovery: &mut Discovery, finding: &Finding, report: &Ru
 
     let failed = report.undone_commands().into_iter().filter(|(_, why)| *why == Undone::Failed);
     let failed = failed.map(|(step, _)| format!("the command of `{step}` has failed in this run"));
-    discovery.run_notes = report.notes.iter().map(|note| note.text.clone()).chain(failed).collect();
+    let notes =
+        report.notes.iter().filter(|note| !note.kind.is_usual_under_faults()).map(|note| note.text.clone());
+    let advice = [how_to_narrow(finding, &report.scenario), why_not_known(finding).map(str::to_owned)];
+    discovery.run_notes = notes.chain(failed).chain(advice.into_iter().flatten()).collect();
+}
+
+/// The `despite` that would exempt an `always` or a `never` from the faults of this run.
+fn how_to_narrow(finding: &Finding, scenario: &Scenario) -> Option<String> {
+    let id = finding.subject.expectation()?;
+    let expectation = scenario.expectations.iter().find(|it| it.id == id)?;
+    let has_faults =
+        scenario.has_added_faults() && (scenario.faults().next().is_some() || scenario.fault_points > 0.0);
+    if !has_faults
+        || expectation.despite.is_some()
+        || !matches!(expectation.rule, Rule::Always(_) | Rule::Never(_))
+    {
+        return None;
+    }
+
+    let others = Swarm::families_besides(scenario).into_iter().map(|it| format!("\"{}\"", it.name()));
+    Some(format!(
+        "`{}` must hold under all faults; if it need not hold under those of this run, give it `despite = [{}]`, or `despite = []` for none",
+        expectation.kind,
+        Vec::from_iter(others).join(", ")
+    ))
 }
 
 /// The kind of the fault that a timeline calls by this name, which is its id if it has one.

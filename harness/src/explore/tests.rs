@@ -98,7 +98,7 @@ fn what_only_added_faults_keep_from_being_met_is_no_finding() {
             { call = { from = "n1", to = "echo" }, within = "100ms" },
         ]
         expect = [
-            { id = "quiet", always = "nodes.all(n, n.running && n.nodes_down == 0)" },
+            { id = "quiet", always = "nodes.all(n, n.running && n.nodes_down == 0)", despite = [] },
             { id = "once", finally = "received.echo.messages == 1" },
             { id = "soon", eventually = "nodes.all(n, 'echo' in n.names)", within = "100ms" },
         ]"#;
@@ -352,7 +352,6 @@ fn a_panic_in_every_run_is_a_finding_with_and_without_added_faults() {
     for (process, message) in
         [("'flawed'", "a real bug"), ("'fragile', args = { after_ms = 100 }", "no paper")]
     {
-        // The step addresses another process, so it excuses nothing.
         let file = format!(
             "process = [{{ on = 'n1', behaviour = {process} }}, {{ on = 'n1', behaviour = 'sink' }}]\n\
              step = [{{ send = {{ from = 'n1', to = 'sink' }} }}, {{ sleep = '1s' }}]"
@@ -364,73 +363,42 @@ fn a_panic_in_every_run_is_a_finding_with_and_without_added_faults() {
 }
 
 #[test]
-fn a_panic_that_the_file_causes_or_expects_is_excused_and_no_other() {
+fn only_a_panic_that_the_file_lists_is_excused() {
     let bench = panicking();
-    for (after_ms, rest) in [
-        (1_000_000, "step = [{ send = { from = 'n1', to = 'printer' } }, { sleep = '1s' }]"),
-        (500, "step = [{ monitor = { from = 'n1', to = 'printer' } }, { await = 'downs.size() == 1' }]"),
-        (500, "expect = [{ id = 'calm', history = 'no-panic', except = 'no paper at start 7' }]"),
-    ] {
-        let file = format!(
-            "process = [\n\
-             {{ on = 'n1', behaviour = 'fragile', label = 'p', global = 'printer', args = {{ after_ms = {after_ms} }} }},\n\
-             {{ on = 'n', behaviour = 'flawed', args = {{ from_start = 1 }} }}]\n{rest}"
-        );
-        // Only the seed 7 adds a crash, which the second panic needs.
-        let exploration = bench.search(&file, 7..9);
-        assert_finds(&exploration, "a real bug");
-        assert_eq!(exploration.findings[0].seeds, [7], "{rest}");
-
-        let is_named = unjudged(&exploration).iter().any(|(_, reason, _)| reason.contains("no paper"));
-        assert_eq!(is_named, !rest.contains("except"), "an excuse that the file does not state is reported");
-    }
-}
-
-#[test]
-fn a_step_or_a_condition_excuses_no_panic_of_another_origin() {
-    let bench = panicking();
-    let late = "{ on = 'n1', behaviour = 'fragile', label = 'late', args = { after_ms = 3000 } }";
-    for (processes, steps, message) in [
-        // The two panics have the same message.
-        (
-            format!("{late}, {{ on = 'n1', behaviour = 'fragile' }}"),
-            "{ send = { from = 'n1', to = 'fragile' } }",
-            "no paper",
-        ),
-        (
-            "{ on = 'n1', behaviour = 'sink' }, { on = 'n2', behaviour = 'flawed', args = { from_start = 1 } }".to_owned(),
-            "{ act = 'sink', with = 'go' }, { restart = { node = 'n2' } }",
-            "a real bug",
-        ),
-        (
-            format!("{late}, {{ on = 'n2', behaviour = 'sink' }}"),
-            "{ monitor = { from = 'n1', to = 'late' } }, { monitor = { from = 'n1', to = 'sink' } },
-             { restart = { node = 'n2' } }, { await = \"downs.exists(d, d.reason == 'noconnection')\" }",
-            "no paper",
-        ),
-    ] {
-        let file = format!("process = [{processes}]\nstep = [{steps}, {{ sleep = '4s' }}]");
-        assert_finds(&bench.search(&file, 0..1), message);
-    }
-}
-
-#[test]
-fn a_run_mentions_the_panic_of_a_task_that_no_expectation_looks_for() {
-    let bench = panicking();
-    let run = |step: &str| {
-        let text = format!("{TWO_NODES}process = [{{ on = 'n1', behaviour = 'flawed' }}]\nstep = [{step}]");
-        let scenario = source::read(Path::new("f.toml"), &text, 0, &bench.options).expect("it is valid");
-        run::run(Arc::new(scenario), World::Sim, &bench.options)
+    let file = |rest: &str| {
+        format!(
+            "process = [{{ on = 'n1', behaviour = 'fragile' }}, {{ on = 'n', behaviour = 'flawed', args = {{ from_start = 1 }} }}]
+            step = [{{ send = {{ from = 'n1', to = 'fragile' }} }}, {{ sleep = '1s' }}]\n{rest}"
+        )
     };
+    let key = "`history = \"no-panic\"` and `except = [\"no paper at start 0\"]`";
+    assert_finds(&bench.search(&file(""), 8..9), key);
 
-    let passed = run("{ sleep = '10ms' }");
-    assert!(
-        passed.outcome == Outcome::Pass && passed.notes[0].text.contains("a real bug"),
-        "{:?}",
-        passed.notes
-    );
-    let failed = run("{ await = 'names.size() == 1', within = '10ms' }").result.findings;
-    assert!(failed[0].values.as_ref().is_some_and(|values| values.ends_with("a real bug")), "{failed:?}");
+    // Only the seed 7 adds a crash, which the second panic needs.
+    let listed = file("expect = [{ id = 'calm', history = 'no-panic', except = 'no paper at start 7' }]");
+    let exploration = bench.search(&listed, 7..9);
+    assert_finds(&exploration, "give the expectation `calm` the key `except = [\"a real bug\"]`");
+    assert_eq!(exploration.findings[0].seeds, [7]);
+}
+
+#[test]
+fn the_panic_of_a_task_or_of_a_real_thread_fails_any_run() {
+    let mut bench = panicking();
+    bench.options.behaviours.add("threaded", async |_, _| {
+        let _panicked = std::thread::spawn(|| panic!("a real bug")).join();
+    });
+    for world in [World::Sim, World::Inproc] {
+        for behaviour in ["flawed", "threaded"] {
+            let text = format!(
+                "{TWO_NODES}process = [{{ on = 'n1', behaviour = '{behaviour}' }}]\nstep = [{{ sleep = '1s' }}]"
+            );
+            let scenario = source::read(Path::new("f.toml"), &text, 0, &bench.options).expect("it is valid");
+            let report = run::run(Arc::new(scenario), world, &bench.options);
+
+            assert_eq!(report.outcome, Outcome::Fail, "{behaviour} in {world}");
+            assert!(report.findings[0].message.contains("a real bug"), "{:?}", report.findings);
+        }
+    }
 }
 
 #[test]
@@ -473,7 +441,9 @@ fn clients_must_get_answers_unless_the_file_leaves_a_node_down() {
     let model = regatta_linear::from_fn((), |(): &mut (), (): &()| ());
     behaviours.add_client("asking", model, |_| (), async |_, ()| std::future::pending().await);
     let bench = Bench::new(behaviours);
-    let file = "calm = '12s'\nprocess = [{ on = 'n1', behaviour = 'asking' }]\n";
+    // The client never gets an answer, which leaves its model nothing to judge.
+    let file =
+        "calm = '12s'\ntolerate = ['wrong-answers']\nprocess = [{ on = 'n1', behaviour = 'asking' }]\n";
 
     assert_finds(&bench.search(&format!("{file}step = [{{ sleep = '1s' }}]"), 0..1), "gets an answer");
     let resumed = "step = [{ pause = { node = 'n2' } }, { restart = { node = 'n2' } }]";
@@ -602,7 +572,7 @@ fn only_a_check_that_is_judged_under_faults_earns_a_file_its_full_share_of_time(
     let bench = Bench::new(Behaviours::default());
     for (expectation, checks_little) in [
         ("history = 'no-panic'", true),
-        ("always = 'nodes.all(n, n.running)'", true),
+        ("always = 'nodes.all(n, n.running)', despite = []", true),
         ("always = 'names.size() == 0', despite = 'crash'", false),
         ("history = 'order'", false),
     ] {

@@ -47,7 +47,8 @@ fn checks(runs: &[&Evidence]) -> Option<String> {
     let mut held = 0;
     let mut observations = 0;
     let mut events = 0;
-    for check in runs.iter().flat_map(|run| &run.checks) {
+    let written = || runs.iter().flat_map(|run| &run.checks).filter(|check| !check.is_implied);
+    for check in written() {
         let CheckResult::Held(examined) = check.result else { continue };
         held += 1;
         match examined {
@@ -58,7 +59,7 @@ fn checks(runs: &[&Evidence]) -> Option<String> {
         }
     }
 
-    let all = sum(runs, |run| run.checks.len() as u64);
+    let all = written().count() as u64;
     let share = if held == all { String::new() } else { format!("{held} of ") };
     let examined = joined([counted(observations, "observation"), counted(events, "event")], ", ");
     let examined = examined.map(|text| format!(" ({text})")).unwrap_or_default();

@@ -11,7 +11,6 @@ use owo_colors::Style;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
 use regatta_scenario::document::finding::Subject;
-use regatta_scenario::swarm;
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
@@ -229,7 +228,7 @@ fn untested_checks(out: &mut Output<'_>, source: &Source) {
     }
 }
 
-/// Writes one entry for all checks of a source that have the same reason, and then its warnings and notes.
+/// Writes one entry for all checks of a source that have the same reason, and then its notes.
 fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
     let mut groups: BTreeMap<(bool, &str), Vec<&str>> = BTreeMap::new();
     for check in &source.unjudged_checks {
@@ -242,9 +241,6 @@ fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
             ("not judged", Style::new().yellow())
         };
         entry(out, word, style, &format!("{} in {}: {reason}", ids.join(", "), source.name));
-    }
-    for warning in &source.warnings {
-        entry(out, "warning", Style::new().yellow(), &format!("{}: {warning}", source.name));
     }
     for note in &source.notes {
         entry(out, "note", Style::new().dimmed(), &format!("{}: {note}", source.name));
@@ -277,19 +273,8 @@ fn known_bugs(out: &mut Output<'_>, source: &Source) {
             "known bugs end most runs, {} of {all}, so the search sees little else; fix them, or avoid them with `--faults`",
             source.runs.known
         );
-        entry(out, "warning", yellow, &text);
+        entry(out, "note", Style::new().dimmed(), &text);
     }
-}
-
-/// Whether the check for panics was weakened, as when `explore` has guessed that some are intended.
-fn may_hide_panics(source: &Source) -> bool {
-    source.unjudged_checks.iter().any(|check| check.id == swarm::NO_PANIC)
-}
-
-/// The number of checks that no run of a source has judged.
-fn never_judged(source: &Source) -> usize {
-    let never = source.unjudged_checks.iter().filter(|check| check.judged_runs == 0);
-    never.map(|check| &check.id).collect::<BTreeSet<_>>().len()
 }
 
 fn totals(out: &mut Output<'_>, exploration: &Exploration) {
@@ -313,9 +298,7 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         entry(out, "situations", Style::new().bold(), &format!("{reached} of {} reached", situations.len()));
     }
 
-    let never_judged: usize = exploration.sources.iter().map(never_judged).sum();
     let untested = exploration.sources.iter().flat_map(Source::untested_checks).count();
-    let warnings: usize = exploration.sources.iter().map(|source| source.warnings.len()).sum();
     let at_limits: u64 = exploration.limits.iter().map(|limit| limit.runs).sum();
     let (verdict, colour) = match findings.len() {
         0 if at_limits > 0 => {
@@ -325,26 +308,14 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
             ("no run was judged".to_owned(), Style::new().yellow())
         }
         0 if exploration.sources.iter().any(|source| !source.untested_faults.is_empty()) => {
-            ("an invalid search: some faults were never tested".to_owned(), Style::new().yellow())
+            ("an invalid search: a fault or a check was never tested".to_owned(), Style::new().yellow())
         }
         0 if untested > 0 => (
             format!("an invalid search: {} not judged under faults", plural(untested, "check")),
             Style::new().yellow(),
         ),
         0 if exploration.sources.iter().any(|source| source.runs.unjudged == source.runs.total) => {
-            ("no finding, but not every source was judged".to_owned(), Style::new().yellow())
-        }
-        0 if never_judged > 0 => {
-            (format!("no finding, but {} not judged", plural(never_judged, "check")), Style::new().yellow())
-        }
-        0 if exploration.sources.iter().any(may_hide_panics) => {
-            ("no finding, but not every panic was judged".to_owned(), Style::new().yellow())
-        }
-        0 if exploration.sources.iter().any(|source| !source.tolerated_steps.is_empty()) => {
-            ("no finding, but not every `run` step succeeded".to_owned(), Style::new().yellow())
-        }
-        0 if warnings > 0 => {
-            (format!("no finding, but {}", plural(warnings, "warning")), Style::new().yellow())
+            ("an invalid search: not every source was judged".to_owned(), Style::new().yellow())
         }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),

@@ -1,5 +1,6 @@
 //! The JSON document of `regatta run`.
 
+use regatta_scenario::document::evidence::Evidence;
 use regatta_scenario::document::live::{Ending, Update};
 use regatta_scenario::document::{
     Deselected, Machine, RunDocument, SCHEMA, ScenarioResult, WrongFile, revision,
@@ -14,10 +15,12 @@ pub(crate) fn document(
     deselected: Vec<Deselected>,
     wrong: Vec<WrongFile>,
 ) -> RunDocument {
-    let run = |report: &RunReport| ScenarioResult {
-        evidence: report.evidence.clone(),
-        warnings: report.warnings(),
-        ..result(report)
+    let run = |report: &RunReport| {
+        let notes = report.notes.iter().map(|note| note.text.clone()).collect();
+        ScenarioResult {
+            evidence: report.evidence.clone().map(|it| Evidence { notes, ..it }),
+            ..result(report)
+        }
     };
     let scenarios = reports.iter().map(run).collect();
     RunDocument {
@@ -43,7 +46,7 @@ pub(crate) fn ending(report: &RunReport) -> Update {
     Update::Ended(Box::new(Ending { result: result(report), again: super::commands::run(report), folder }))
 }
 
-/// One run without its evidence and warnings, as a manifest and a live view have it.
+/// One run without its evidence, as a manifest and a live view have it.
 pub(super) fn result(report: &RunReport) -> ScenarioResult {
     ScenarioResult {
         name: report.scenario.area_and_name(),
@@ -63,6 +66,5 @@ pub(super) fn result(report: &RunReport) -> ScenarioResult {
         exits_left_out: report.exits_left_out,
         waits: report.waits.clone(),
         evidence: None,
-        warnings: Vec::new(),
     }
 }

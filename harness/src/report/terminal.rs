@@ -30,10 +30,6 @@ const SEEDS_SHOWN_MAX: usize = 50;
 const LOSSES_SHOWN_MAX: usize = 12;
 /// The indentation of everything below the line of a run.
 const INDENT: &str = "             ";
-/// The label of what the file asks for and a run has not tested.
-const WARNING: &str = "warning";
-/// The label of any other limit on the worth of a run.
-const NOTE: &str = "note";
 
 /// Writes the report of some runs.
 pub(crate) struct Reporter<'a, 'o> {
@@ -188,11 +184,8 @@ impl<'a, 'o> Reporter<'a, 'o> {
             }
         }
         self.evidence(std::slice::from_ref(report));
-        for warning in &report.warnings {
-            self.remark(WARNING, &warning.text);
-        }
         for note in &report.notes {
-            self.remark(NOTE, &note.text);
+            self.note(&note.text);
         }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
@@ -298,8 +291,8 @@ impl<'a, 'o> Reporter<'a, 'o> {
     }
 
     /// Writes a limit on the worth of a run.
-    fn remark(&mut self, label: &str, text: &str) {
-        writeln!(self.out, "{INDENT}  {}  {text}", self.out.paint(label, Style::new().yellow()));
+    fn note(&mut self, text: &str) {
+        writeln!(self.out, "{INDENT}  {}  {text}", self.dim("note"));
     }
 
     /// Writes, below the line of a load, what it has lost.
@@ -391,11 +384,8 @@ impl<'a, 'o> Reporter<'a, 'o> {
         // Runs that pass have no lines of their own.
         let passed = runs.iter().filter(|run| run.outcome == Outcome::Pass);
         self.evidence(runs);
-        let warnings =
-            passed.clone().flat_map(|run| run.warnings.iter().map(|it| (run.seed, it.text.as_str())));
-        notes::summarise(warnings, WARNING).iter().for_each(|warning| self.remark(WARNING, warning));
         let notes = passed.flat_map(|run| run.notes.iter().map(|note| (run.seed, note.text.as_str())));
-        notes::summarise(notes, NOTE).iter().for_each(|note| self.remark(NOTE, note));
+        notes::summarise(notes).iter().for_each(|note| self.note(note));
 
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();
         seeds.sort_unstable();
@@ -453,12 +443,6 @@ impl<'a, 'o> Reporter<'a, 'o> {
         writeln!(self.out, "\n{} in {seconds:.1} s", parts.join(", "));
         if reports.iter().any(|report| report.world != World::Sim && !report.figures.is_empty()) {
             writeln!(self.out, "{}", self.dim(&format!("measured on {}", json::machine(reports))));
-        }
-        let warned =
-            reports.iter().filter(|it| it.outcome == Outcome::Pass && !it.warnings.is_empty()).count();
-        if warned > 0 && reports.len() > 1 {
-            let text = format!("{} passed with a warning", plural(warned, "run"));
-            writeln!(self.out, "{}", self.out.paint(&text, Style::new().yellow()));
         }
         if crashed > 0 && !self.is_verbose {
             let note = format!(

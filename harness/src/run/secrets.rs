@@ -31,7 +31,7 @@ pub(super) fn remove(report: &mut RunReport, secrets: &Secrets) {
 
     let report = &mut report.result;
     report.findings.iter_mut().for_each(|finding| hide_in_finding(secrets, finding));
-    for Remark { kind, text } in report.warnings.iter_mut().chain(&mut report.notes) {
+    for Remark { kind, text } in &mut report.notes {
         *text = secrets.hidden_in_sentence(text);
         if let RemarkKind::FailedFault { why, .. } = kind {
             *why = secrets.hidden(why);

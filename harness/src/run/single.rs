@@ -22,9 +22,9 @@ use regatta_scenario::{Scenario, World};
 
 use super::observe::snapshot;
 use super::play::ScenarioRunner;
-use super::session::{Remark, RemarkKind, RunOptions, Session};
+use super::session::{RunOptions, Session};
 use super::verdict::timeline::{self, timeline};
-use super::verdict::{Artifacts, RunReport, judge_ended};
+use super::verdict::{Artifacts, RunReport, judge_ended, with_implied_checks};
 use super::watchdog::{Watched, watch};
 use super::{apart, host_files, hosting, limits, programs, secrets};
 use crate::world::{self, Cluster, DockerRun, PreviousBuild};
@@ -62,6 +62,7 @@ fn begin(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRepo
 
     let dilation = options.time_factor.filter(|_| world != World::Sim);
     let scenario = dilation.map_or(scenario.clone(), |factor| Arc::new(scenario.dilated(factor)));
+    let scenario = with_implied_checks(scenario, &options.behaviours);
     let mut report = RunReport::new(scenario.clone(), world, options.seed);
     // A simulation needs it to repeat too: it extends the wait for audits, and the time that the run may stand still.
     report.time_factor = options.time_factor.filter(|factor| factor.get() > 1);
@@ -119,7 +120,7 @@ fn play(options: &RunOptions, report: &mut RunReport) {
         World::Namespace => in_namespaces(options, programs, report),
         World::Docker => in_containers(options, programs, report),
     };
-    report.warnings.extend(reach.warnings().into_iter().map(Remark::from));
+    report.add_notes(reach.notes());
     if let Err(error) = played {
         add_breakdown(report, &error);
     }
@@ -334,7 +335,6 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     }
     report.virtual_time = Some(recorder.now());
     report.escapes = sim.escapes();
-    report.warn_of_real_threads(sim.real_threads());
     programs::explain(&sim, report);
     finish(report, &context, &*backend);
     sim.programs().inspect(|programs| programs.clean_up());
@@ -373,8 +373,6 @@ fn explain_unfinished(report: &mut RunReport, context: &RunContext) {
 /// Adds the notes on files, and the disks that the run's folder gets.
 fn explain_files(report: &mut RunReport, context: &RunContext) {
     report.add_notes(context.shared.folders.notes());
-    let not_cut = context.shared.folders.files().map(Files::why_not_cut).unwrap_or_default();
-    report.notes.extend(not_cut.into_iter().map(|note| RemarkKind::NotCut.saying(note)));
     if let Some((artifacts, files)) = report.artifacts.as_mut().zip(context.shared.folders.files()) {
         artifacts.disks = files.crashed_disks(apart::folder_for_disks());
     }

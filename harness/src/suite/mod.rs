@@ -3,7 +3,6 @@
 mod arguments;
 mod names;
 
-use std::io::Write as _;
 use std::num::NonZeroU32;
 use std::path::Path;
 use std::process::ExitCode;
@@ -175,11 +174,6 @@ fn trial(
         let options = RunOptions { seed, behaviours, command, time_factor, ..RunOptions::default() };
         let mut report = run::run(scenario, world, &options);
         if report.outcome == Outcome::Pass {
-            // A test that passes has no report, and a closed stream must not fail it.
-            for warning in report.warnings() {
-                let _unwritten =
-                    writeln!(std::io::stderr(), "warning: {}: {warning}", report.scenario.title_in(world));
-            }
             return Ok(());
         }
         let warning = folder::explain(&folder::root(), &mut report).err().unwrap_or_default();

@@ -29,7 +29,7 @@ impl Reach<'_> {
     }
 
     /// What a run that takes place says about what it cannot reach.
-    pub(crate) fn warnings(self) -> Vec<String> {
+    pub(crate) fn notes(self) -> Vec<String> {
         self.misses().into_iter().map(|miss| miss.text).collect()
     }
 

@@ -61,12 +61,12 @@ pub(crate) fn an_argument_is_read_as_it_was_meant_or_the_report_names_its_key() 
             "{text}"
         );
     }
-    for (args, note) in [
-        ("delay_ms = 'auto'", "`args.delay_ms` is \"auto\", but is read as a whole number"),
-        ("unit = 1000", "`args.unit` is 1000, but is read as a text"),
-        ("dealy_ms = 500", "`delayer` has not asked for `args.dealy_ms`; did you mean `delay_ms`?"),
+    for (args, code, note) in [
+        ("delay_ms = 'auto'", 0, "`args.delay_ms` is \"auto\", but is read as a whole number"),
+        ("unit = 1000", 0, "`args.unit` is 1000, but is read as a text"),
+        ("dealy_ms = 500", 2, "`delayer` has not asked for `args.dealy_ms`; did you mean `delay_ms`?"),
     ] {
-        let text = run(args, "7 ms", "sim", 0);
+        let text = run(args, "7 ms", "sim", code);
         assert!(text.contains(note), "{text}");
     }
 }

@@ -129,7 +129,8 @@ pub(crate) fn a_moment_that_is_wrong_or_never_comes_is_explained() {
     }
     has(&held(&Project::with(&[("a/it", "")]), "run", "strike:1", "", 64), &["has no [[nemesis]]"]);
 
-    let short = Project::with_text(&STRUCK.replace("400ms", "150ms"));
+    let short =
+        Project::with_text(&format!("tolerate = ['idle-faults']\n{}", STRUCK.replace("400ms", "150ms")));
     for (moment, said) in [
         ("2s", "it did not last 2 s"),
         ("strike:2", "it had 1 strike, and so no strike 2"),

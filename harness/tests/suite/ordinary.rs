@@ -169,6 +169,7 @@ async fn mistake(_: Inbox, setup: Setup) {
     match setup.text("what").unwrap_or_default() {
         "task" => drop(tokio::spawn(async { panic!("the stock is negative") })),
         "blocking" => drop(spawn_blocking(|| panic!("the stock is negative"))),
+        "worker" => _ = thread::spawn(|| panic!("the stock is negative")).join(),
         "thread" => setup.record("id", &thread::spawn(rand::random::<u64>).join().expect("it returns")),
         "log" => tracing::info!("in process {}", std::process::id()),
         "none" => {
@@ -197,7 +198,7 @@ fn project(text: &str) -> Project {
 fn with_mistake(what: &str, worlds: &str) -> Project {
     project(&format!(
         "worlds = {worlds}\nprocess = [{{ on = 'n1', behaviour = 'mistake', args = {{ what = '{what}' }} }}]\n\
-         step = [{{ sleep = '1s' }}]\nexpect = [{{ id = 'calm', history = 'no-panic' }}]"
+         step = [{{ sleep = '1s' }}]"
     ))
 }
 
@@ -274,14 +275,11 @@ pub(crate) fn a_run_that_does_not_repeat_names_the_thread_or_the_socket() {
     {
         let text = with_mistake(what, "['sim']").suite("regatta run --twice", 2);
         assert!(text.contains(&format!("that may be because {cause}\n")), "{text}");
-
-        let text = with_mistake(what, "['sim']").suite("regatta run", 0);
-        assert_eq!(text.contains("whose panics `no-panic` does not see"), what == "thread", "{text}");
     }
 }
 
-pub(crate) fn a_panic_in_a_task_is_a_finding_in_every_world() {
-    for what in ["task", "blocking"] {
+pub(crate) fn a_panic_in_a_task_or_a_thread_is_a_finding_in_every_world() {
+    for what in ["task", "blocking", "worker"] {
         let project = with_mistake(what, "['sim', 'inproc', 'process']");
         for verb in [
             "run --world sim",

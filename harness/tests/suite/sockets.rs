@@ -519,7 +519,7 @@ pub(crate) fn in_real_time_a_listener_ends_with_its_node_and_a_partition_does_no
 
 pub(crate) fn the_packets_of_a_service_are_in_the_capture_and_the_diagram_and_no_quic_is() {
     let project = project(
-        "worlds = ['sim']\nnode = [{ name = 'n', count = 2, cluster = false }]\n\
+        "worlds = ['sim']\ntolerate = ['missing-evidence']\nnode = [{ name = 'n', count = 2, cluster = false }]\n\
          process = [{ on = 'n1', behaviour = 'web' }, { on = 'n2', behaviour = 'visitor', args = { every_ms = 400 } }]\n\
          step = [{ sleep = '1s' }, { fault = { isolate = 'n1' } }, { sleep = '1s' }]",
     );

@@ -119,8 +119,8 @@ fn the_variables_of_kubernetes_docker_and_the_harness_change_no_setting() {
     let of_platforms = services
         .into_iter()
         .flat_map(|service| of_a_service.map(|(name, value)| (format!("{service}_{name}"), value)));
-    let others = "COMMAND FILES GIT HISTORIES INNER_WRAPPER LOCK NAMESPACE NODE ONE_PROCESS PERFETTO PROFILE RESULTS REV \
-                  RUSTC SEEDS SIMULATION TEST_AS_SUITE TIME_FACTOR";
+    let others = "BASE_VIEW COMMAND FILES GIT HISTORIES INNER_WRAPPER LOCK NAMESPACE NODE ONE_PROCESS PERFETTO PROFILE RESULTS REV \
+                  RUSTC SEEDS SIMULATION TEST_AS_SUITE TIME_FACTOR TRIAL";
     let others = others.split(' ').map(|name| (format!("REGATTA_{name}"), "200"));
 
     let read = NodeSettings::from_sources(None, of_platforms.chain(others)).expect("none is a mistake");

@@ -94,7 +94,7 @@ mod in_scenarios {
         passes(&format!("tolerate = ['missing-evidence']\n{unread}"));
 
         let (ended, _) = run(&file("op add 1; op read [1]; op add 2; op add 3", ""));
-        assert!(ended.code == Some(0) && ended.text.contains("2 of 3 adds"), "{ended:?}");
+        assert!(ended.code == Some(2) && ended.text.contains("2 of 3 adds"), "{ended:?}");
     }
 
     #[test]

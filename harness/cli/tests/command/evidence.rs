@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::folder::Folder;
 
 const JUDGED: &str = "expect = [{ id = 'it', history = 'jepsen' }]";
+const STALE_GET: &str = "say invoke get; echo '{:process 0, :type :ok, :f :get, :key 1, :value 6}'";
 
 /// A client that puts a value, and then ends a `:get` as `end`.
 fn scenario(end: &str, keys: &str) -> String {
@@ -44,15 +45,22 @@ fn a_pass_shows_its_operations_by_kind_and_by_client() {
     assert_eq!(run["evidence"]["checks"], json!([{ "id": "it", "result": { "held": { "answers": 2 } } }]));
     assert_eq!(run["evidence"]["clients"][0]["label"], "ann");
     assert_eq!(run["evidence"]["clients"][0]["operations"]["get"]["answered"], 1);
-    assert_eq!(run["warnings"], Value::Null);
+    assert_eq!(run["evidence"]["notes"], Value::Null);
 }
 
 #[test]
 fn a_history_without_an_answered_read_passes_only_on_purpose() {
     runs(&scenario("info", JUDGED), 2, &["no `get` was answered", "missing-evidence"]);
 
-    let run = runs(&scenario("info", &format!("tolerate = ['missing-evidence']\n{JUDGED}")), 0, &["warning"]);
-    assert!(run["warnings"][0].as_str().is_some_and(|it| it.contains("no `get` was answered")), "{run}");
+    let run = runs(
+        &scenario("info", &format!("tolerate = ['missing-evidence']\n{JUDGED}")),
+        0,
+        &["0 of 1 expectation held"],
+    );
+    assert!(
+        run["evidence"]["notes"][0].as_str().is_some_and(|it| it.contains("no `get` was answered")),
+        "{run}"
+    );
 }
 
 #[test]
@@ -62,15 +70,13 @@ fn a_client_that_prints_nothing_makes_the_run_invalid() {
 }
 
 #[test]
-fn a_history_that_nothing_judges_makes_the_run_invalid_and_check_warns_of_it() {
-    runs(&scenario("ok", ""), 2, &["no expectation judges the operations of `ann`"]);
+fn a_history_is_judged_although_no_expectation_names_it() {
+    let run = runs(&scenario("ok", ""), 0, &["2 of 2 operations answered"]);
+    assert_eq!(run["evidence"]["checks"][0]["id"], "model of jepsen");
 
-    for (keys, warns) in [("", true), (JUDGED, false)] {
-        let folder = Folder::new();
-        folder.write("it.toml", scenario("ok", keys));
-        let text = folder.regatta(["check", "it.toml"]).text;
-        assert_eq!(text.contains("no expectation judges this history"), warns, "{text}");
-    }
+    let stale = |keys: &str| scenario("ok", keys).replace("say invoke get; say ok get", STALE_GET);
+    runs(&stale(""), 1, &["the history violates `jepsen`", "`tolerate = [\"wrong-answers\"]`"]);
+    runs(&stale("tolerate = ['wrong-answers']"), 0, &[]);
 }
 
 #[test]
@@ -79,11 +85,11 @@ fn an_empty_history_is_invalid_for_a_checker_and_for_a_command() {
     for keys in [JUDGED, audit] {
         runs(&scenario("ok", keys).replace("echo", ":"), 2, &["`ann` printed no operation; flush"]);
     }
-    assert_eq!(runs(&scenario("ok", audit), 0, &[])["warnings"], Value::Null);
+    assert_eq!(runs(&scenario("ok", audit), 0, &[])["evidence"]["notes"], Value::Null);
 }
 
 #[test]
-fn a_pass_names_what_its_checks_of_programs_cannot_show() {
+fn checks_that_cannot_show_what_programs_do_make_the_run_invalid() {
     let keys = "fault_points = 0.5
         expect = [
             { id = 'it', history = 'jepsen' },
@@ -97,11 +103,11 @@ fn a_pass_names_what_its_checks_of_programs_cannot_show() {
         "have the same value",
         "does not count fault points",
     ];
-    runs(&scenario("ok", keys).replace(put, &put.repeat(5)), 0, &parts);
+    runs(&scenario("ok", keys).replace(put, &put.repeat(5)), 2, &parts);
 }
 
 #[test]
-fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
+fn probes_and_audits_that_could_not_have_objected_make_the_run_invalid() {
     let file = r#"about = "x"
         node = [{ name = "n" }, { name = "gone" }]
         step = [{ kill = { node = "gone" } }, { await = "'up' in nodes[0].states" }]
@@ -126,13 +132,12 @@ fn a_pass_names_the_probes_and_audits_that_could_not_have_objected() {
         "no process or load runs on `gone`",
         "did not run on `gone`",
     ];
-    assert_eq!(runs(file, 0, &parts)["warnings"].as_array().map(Vec::len), Some(parts.len()));
+    assert_eq!(runs(file, 2, &parts)["findings"].as_array().map(Vec::len), Some(parts.len()));
 }
 
-/// A run in `sim` of an idle server, a spare node, and a client whose key for round `$i` is `key`. It reads each write back at once.
-#[track_caller]
-fn warnings_of(key: &str, strike: &str) -> String {
-    let file = format!(
+/// An idle server, a spare node, and a client whose key for round `$i` is `key`. It reads each write back at once.
+fn struck(key: &str, strike: &str) -> String {
+    format!(
         r#"about = "x"
 worlds = ["sim"]
 node = [{{ name = "db" }}, {{ name = "user" }}, {{ name = "spare" }}]
@@ -149,20 +154,18 @@ command = ["sh", "-c", '''
 say() {{ echo "{{:process 0, :type :$1, :f :$2, :key {key}, :value $i}}"; }}
 for i in $(seq 99); do say invoke write; say ok write; say invoke read; say ok read; sleep 0.3; done''']
 "#
-    );
-    runs(&file, 0, &[])["warnings"].to_string()
+    )
 }
 
 #[test]
 #[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
-fn a_crash_gets_a_warning_unless_it_hits_a_program_and_a_key_is_used_on_both_sides() {
+fn a_crash_tests_nothing_unless_it_hits_a_program_and_a_key_is_used_on_both_sides() {
     let crash = "{ fault = { crash = 'db', hold = '100ms' } }";
-    assert_eq!(warnings_of("1", crash), "null");
-    assert!(warnings_of("1", &crash.replace("db", "spare")).contains("no process or load runs on `spare`"));
+    assert_eq!(runs(&struck("1", crash), 0, &[])["evidence"]["notes"], Value::Null);
+    runs(&struck("1", &crash.replace("db", "spare")), 2, &["no process or load runs on `spare`"]);
 
     for strike in [crash, "{ kill = { process = 'server' } }"] {
-        let warnings = warnings_of("$i", strike);
-        assert!(warnings.contains("no key of `jepsen` was written before a crash"), "{strike}: {warnings}");
+        runs(&struck("$i", strike), 2, &["no key of `jepsen` was written before a crash"]);
     }
 }
 

@@ -114,7 +114,12 @@ fn a_report_takes_the_place_of_no_scenario_and_of_no_other_report() {
 fn seeds_that_never_run_a_file_as_it_is_written_are_pointed_out() {
     let folder = Folder::new();
     folder.write("s.toml", PASSES);
-    ends(&folder, "explore s.toml --seeds 7..8", 0, &["only a multiple of 8"]);
+    ends(
+        &folder,
+        "explore s.toml --seeds 7..8",
+        2,
+        &["only a multiple of 8", "no added fault has reached anything"],
+    );
     let as_written = ends(&folder, "explore s.toml --seeds 8..9", 0, &[]);
     assert!(
         !as_written.text.contains("multiple") && !as_written.text.contains("unreached"),
@@ -126,10 +131,13 @@ fn seeds_that_never_run_a_file_as_it_is_written_are_pointed_out() {
 #[test]
 fn a_check_that_no_run_has_judged_is_in_the_summary_in_json_and_in_junit() {
     let folder = Folder::new();
-    folder.write("s.toml", format!("{PASSES}expect = [{{ id = 'up', always = 'nodes.all(n, n.running)' }}]"));
+    folder.write(
+        "s.toml",
+        format!("{PASSES}expect = [{{ id = 'up', always = 'nodes.all(n, n.running)', despite = [] }}]"),
+    );
     let reason = "judged only without added faults; see `despite`";
     let line = "explore s.toml --seeds 2 --faults crash --json out.json --junit out.xml";
-    ends(&folder, line, 0, &["not judged  up in ", reason, "no finding, but 1 check not judged"]);
+    ends(&folder, line, 0, &["not judged  up in ", reason, "no finding in"]);
 
     let expected = serde_json::json!([{ "id": "up", "reason": reason, "judged_runs": 0 }]);
     assert_eq!(json(&folder, "out.json")["sources"][0]["unjudged_checks"], expected);

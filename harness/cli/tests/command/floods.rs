@@ -35,12 +35,12 @@ expect = [{ id = "exact", finally = "loads.flood.replies == 100" }]"#;
 }
 
 #[test]
-fn floods_that_share_a_receiver_get_a_warning() {
+fn floods_that_share_a_receiver_make_the_run_invalid() {
     let keys = r#"load = [
     { id = "one", from = "n1", to = "sink", model = "flood", messages = 10 },
     { id = "other", from = "n1", to = "sink", model = "flood", messages = 10 },
 ]"#;
-    runs("sim", keys, r#"{ load = ["one", "other"] }"#, 0, "has sent 10 messages and counted 20");
+    runs("sim", keys, r#"{ load = ["one", "other"] }"#, 2, "has sent 10 messages and counted 20");
 }
 
 #[test]

@@ -12,6 +12,8 @@ mod conditions;
 mod consistency;
 mod console;
 mod container;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu", not(regatta_portable)))]
+mod defaults;
 mod docker;
 mod docs;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]

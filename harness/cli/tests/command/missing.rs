@@ -125,10 +125,10 @@ fn a_bound_that_relates_two_lost_times_fails() {
 }
 
 #[test]
-fn a_file_that_bounds_no_lost_figure_passes_with_a_warning() {
+fn a_pass_shows_the_requests_that_a_fault_has_lost() {
     let folder = project(&lossy(&expect("finally = 'loads.ask.p50_us < 20000'")));
-    ends(&folder, "run --json r.json", 0, &["has lost 49 of 200 requests", "`errors == 0`"]);
-    ends(&folder, "run --seeds 0..2", 0, &["the worst of 2 runs with a loss", "`errors == 0`"]);
+    ends(&folder, "run --json r.json", 0, &["lost  49 of 200 requests"]);
+    ends(&folder, "run --seeds 0..2", 0, &["the worst of 2 runs with a loss"]);
 
     let document = json_of(&folder, "r.json");
     assert_has_schema(&document, "run");
@@ -379,10 +379,10 @@ fn a_checker_is_invalid_if_it_had_nothing_to_judge_or_could_not_judge() {
         let scenario = format!("{IDLE}{}", expect(&format!("history = '{checker}'")));
         let why = format!("`{checker}` had nothing to judge");
         runs(&scenario, 2, &[&why]);
-        runs(&format!("tolerate = ['missing-evidence']\n{scenario}"), 0, &["warning", &why]);
+        runs(&format!("tolerate = ['missing-evidence']\n{scenario}"), 0, &["0 of 1 expectation held", &why]);
     }
-    let unmonitored = format!("{IDLE}{}", expect("history = 'down-once'"));
-    runs(&unmonitored, 0, &["warning  `down-once` had nothing to judge"]);
+    let unmonitored = format!("{IDLE}step = [{{ sleep = '1s' }}]\n{}", expect("history = 'down-once'"));
+    runs(&unmonitored, 0, &["note  `down-once` had nothing to judge"]);
     let judged = runs(&steady(&expect("history = 'names'")), 0, &[]);
     assert!(!judged.contains("nothing to judge"), "{judged}");
 
@@ -402,11 +402,12 @@ fn a_run_names_the_act_that_did_nothing_and_the_expectation_that_it_skipped() {
     let scenario = format!(
         "{IDLE}tolerate = ['failed-steps']
          process = [{{ on = 'n1', behaviour = 'echo' }}]
-         step = [{{ kill = {{ node = 'n1' }} }}, {{ act = 'echo' }}, {{ await = 'nodes.all(n, n.running)', within = '1s' }}]
+         step = [{{ kill = {{ node = 'n1' }} }}, {{ act = 'echo', tolerate = ['missing-evidence'] }}, {{ await = 'nodes.all(n, n.running)', within = '1s' }}]
          {}",
         expect("sometimes = 'nodes.size() == 3'")
     );
     let notes = ["an `act` step did nothing", "expectation `it` was not judged"];
+    runs(&scenario.replace(", tolerate = ['missing-evidence']", ""), 2, &notes);
     let folder = project(&scenario);
     ends(&folder, "run", 0, &notes);
     ends(&folder, "run --repeat 2", 0, &notes);

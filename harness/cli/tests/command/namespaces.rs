@@ -102,6 +102,7 @@ fn faults_and_steps_reach_all_processes_of_a_node_and_the_set_up_runs_once() {
 setup = [["sh", "-c", "echo >>set-ups"], ["touch", "starts"]]
 command = ["sh", "-c", "trap 'touch stopped; exit 3' INT; echo >>starts; setsid sh -c 'while echo >>ticks; do sleep 0.02; done' & while sleep 0.02; do :; done"]
 stop_signal = "INT"
+stop_status = 3
 "#;
     let ticks = "a=$(wc -l <{{n.data}}/ticks) && sleep 0.5 && test $a";
     let (stands, ticks) = (

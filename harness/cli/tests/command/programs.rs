@@ -100,7 +100,7 @@ fn a_restart_that_is_late_points_to_the_probe() {
 }
 
 #[test]
-fn a_shutdown_with_an_error_is_reported_and_fails_if_the_file_lists_statuses() {
+fn a_shutdown_with_an_error_fails_unless_the_file_lists_its_status() {
     let file = |handler: &str, keys: &str| {
         let script = format!(r#"trap "{handler}" TERM; touch up; sleep 99 & wait"#);
         one_program(&format!(
@@ -108,21 +108,10 @@ fn a_shutdown_with_an_error_is_reported_and_fails_if_the_file_lists_statuses() {
         )) + &step("stop = { node = 'n' }")
     };
     let unsaved = "echo not saved; exit 101";
-    for (handler, keys, warning) in [
-        (unsaved, "", &["exit status: 101", "not saved"][..]),
-        ("kill -KILL $$", "", &["SIGKILL"]),
-        (unsaved, "stop_status = [0, 101]", &[]),
-        ("-", "", &[]),
-    ] {
-        let (ended, _) = run(&file(handler, keys));
-        assert!(
-            ended.code == Some(0) && warning.iter().all(|part| ended.text.contains(part)),
-            "{}",
-            ended.text
-        );
-        assert_eq!(ended.text.contains("shutdown"), !warning.is_empty(), "{}", ended.text);
-    }
-    fails(&file(unsaved, "stop_status = 0"), &["`stop_status` lacks 101", "not saved"]);
+    fails(&file(unsaved, ""), &["exit status: 101", "not saved", "`stop_status = 101`"]);
+    fails(&file("kill -KILL $$", ""), &["SIGKILL"]);
+    passes(&file(unsaved, "stop_status = [0, 101]"));
+    passes(&file("-", ""));
 }
 
 #[test]
@@ -192,8 +181,7 @@ ready = { command = ["sh", "-c", "test $(wc -l <up) = 2"] }
     assert_eq!(text(&passes(&file(2)), "history-jepsen.edn").lines().count(), 4);
     fails(&file(3), &["expectation `audit`"]);
 
-    let (unread, _) = run(&(one_program(clients) + &audit("true")));
-    assert!(unread.text.contains("invalid") && unread.text.contains("no expectation"), "{}", unread.text);
+    fails(&(one_program(clients) + &audit("true")), &["no built-in model has the operation `:charge`"]);
 }
 
 #[test]
@@ -212,7 +200,7 @@ fn explore_and_shrink_judge_an_expected_command() {
         file(write, &step("sleep = '2s'"));
         let ended = folder.regatta("explore it.toml --seeds 1..2 --faults crash --no-shrink".split(' '));
         assert_eq!(ended.code, Some(code), "{}", ended.text);
-        assert!(!ended.text.contains("explore-no-panic"), "{}", ended.text);
+        assert!(!ended.text.contains("no panic"), "{}", ended.text);
         assert_eq!(ended.text.contains("the command fails"), code == 1, "{}", ended.text);
     }
 

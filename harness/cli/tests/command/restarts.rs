@@ -38,7 +38,24 @@ fn a_program_is_restarted_without_its_set_up_and_without_what_it_has_left() {
         + "setup = ['sh', '-c', 'echo > starts']\n"
         + &awaits("nodes[0].restarts == 2 && nodes[0].ready")
         + &shell("n", "! kill -0 $(cat left)");
-    ends_with(&file, 0, &["needed 2 restarts", "exit status: 3"]);
+    ends_with(
+        &format!("tolerate = ['missing-evidence']\n{file}"),
+        0,
+        &["needed 2 restarts", "exit status: 3"],
+    );
+}
+
+#[test]
+fn a_server_that_aborts_during_its_shutdown_fails_also_below_a_shell() {
+    let file = |handler: &str| {
+        let server = format!(
+            r#"sh -c 'trap "sleep 0.2; {handler}" TERM; touch up; while sleep 0.05; do :; done; sleep 9'; true"#
+        );
+        one_program(&format!("command = ['sh', '-c', '''{server}''']\nready = {{ command = ['ls', 'up'] }}"))
+            + "[[step]]\nstop = { node = 'n' }\n"
+    };
+    ends_with(&file(r"kill -ABRT \$\$"), 1, &["has crashed in its shutdown", "SIGABRT"]);
+    ends_with(&file("exit 0"), 0, &[]);
 }
 
 #[test]
@@ -86,19 +103,19 @@ fn the_calm_phase_waits_until_a_restarted_program_stays_up_or_loops() {
         folder.write("it.toml", format!("worlds = ['sim']\ncalm = '{calm}'\nsettled_for = '1s'\n{file}"));
         let ended = folder.regatta(["run", "it.toml"]);
         assert!(ended.code == Some(code) && ended.text.contains(part), "{}", ended.text);
-        assert!(!ended.text.contains("warning"), "{}", ended.text);
+        assert!(!ended.text.contains("may crash"), "{}", ended.text);
     }
 
     // Without a calm phase, nothing waits.
     let file = restarted("always", slow_loop) + &awaits("nodes[0].restarts == 2");
     folder.write("it.toml", format!("worlds = ['sim']\n{file}"));
     let ended = folder.regatta(["run", "it.toml"]);
-    assert!(ended.code == Some(0) && ended.text.contains("too early to tell"), "{}", ended.text);
+    assert!(ended.code == Some(2) && ended.text.contains("too early to tell"), "{}", ended.text);
 }
 
 #[test]
 #[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
-fn a_search_warns_of_a_slow_loop_that_only_some_runs_have() {
+fn a_search_names_a_slow_loop_that_only_some_runs_have() {
     // After a crash, the lock ends each start. The pauses are too long for the calm phase to see the whole loop.
     let program = one_program(
         "restart = 'on-failure'
@@ -109,6 +126,6 @@ fn a_search_warns_of_a_slow_loop_that_only_some_runs_have() {
     folder.write("it.toml", format!("worlds = ['sim']\ncalm = '5s'\n{program}[[step]]\nsleep = '5s'\n"));
 
     let text = folder.regatta(["explore", "it.toml", "--seeds", "1..13", "--no-shrink"]).text;
-    let warning = text.lines().find(|line| line.contains("may crash in a loop")).expect(&text);
-    assert!(warning.contains("of 12 passing runs") && !warning.contains("in 12 of"), "{warning}");
+    let note = text.lines().find(|line| line.contains("may crash in a loop")).expect(&text);
+    assert!(note.contains("of 12 passing runs") && !note.contains("in 12 of"), "{note}");
 }

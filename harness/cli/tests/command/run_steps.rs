@@ -52,13 +52,8 @@ fn a_search_names_the_commands_that_failed_or_were_not_reached() {
         ]";
     folder.write("it.toml", file);
     let text = folder.regatta(["explore", "it.toml", "--seeds", "0..1", "--report", "runs"]).text;
-    for part in [
-        "tolerated  audit in",
-        "failed in 1 run",
-        "tolerated  step 4 in",
-        "was not reached in 1 run",
-        "not every `run` step",
-    ] {
+    for part in ["tolerated  audit in", "failed in 1 run", "tolerated  step 4 in", "was not reached in 1 run"]
+    {
         assert!(text.contains(part) && !text.contains("fine"), "no {part:?} in\n{text}");
     }
 }

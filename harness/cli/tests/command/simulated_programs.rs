@@ -217,10 +217,18 @@ fn a_power_cut_that_cannot_reach_the_data_gives_no_pass() {
     for (before, code, wanted) in [
         ("mkdir d; chmod 0 d", UNSUPPORTED, "cannot reach the data folder of `n`"),
         ("echo >/tmp/db; sync /tmp/db", UNSUPPORTED, "`/tmp/db` is outside the data folder"),
-        ("echo >/tmp/log", PASS, "`/tmp/log` is outside the data folder"),
-        ("echo >db; echo >/tmp/sort; sync /tmp/sort", PASS, "`/tmp/sort` is outside the data folder"),
     ] {
         as_user(&project(&format!("step = [{}, {CUT}]", shell(before)), IDLE), "", RUN, code, wanted);
+    }
+}
+
+#[test]
+fn a_power_cut_empties_tmp_and_a_crash_does_not() {
+    let write = shell("echo >db; echo >/tmp/log");
+    for (fault, check) in
+        [(CUT.to_owned(), "! test -e /tmp/log"), (CUT.replace("power-cut", "crash"), "test -e /tmp/log")]
+    {
+        regatta(&project(&format!("step = [{write}, {fault}, {}]", shell(check)), IDLE), RUN, PASS, &[]);
     }
 }
 

@@ -153,6 +153,13 @@ fn in_todays_terms(stored: &Value, place: &str, value: &Value) -> Value {
 fn assert_keeps_every_field(stored: &Value, now: &Value) {
     for (place, value) in leaves(stored, "").iter().filter(|(place, _)| !place.ends_with("/schema")) {
         let value = in_todays_terms(stored, place, value);
+        // Warnings have become the first notes.
+        if let Some((owner, _)) = place.split_once("/warnings/").or(place.split_once("/notes/")) {
+            let notes = ["notes", "evidence/notes"].map(|notes| now.pointer(&format!("{owner}/{notes}")));
+            let mut notes = notes.into_iter().flatten().filter_map(Value::as_array).flatten();
+            assert!(notes.any(|note| *note == value), "{place} of {}", stored["schema"]);
+            continue;
+        }
         assert!(
             now.pointer(place).is_some_and(|now| is_same(now, &value)),
             "{place} of {}",

@@ -43,7 +43,8 @@ pub(crate) fn write(seed: u64) -> String {
         "about = \"Random acts and faults, judged by the model of the runtime's semantics.\"\n\
          worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n\
          constants = \"{constants}\"\n{}\n\
-         [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n",
+         [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n\n\
+         [[expect]]\nid = \"no-other-panic\"\nhistory = \"no-panic\"\nexcept = [\"panic 1\", \"as asked\"]\n",
         cluster.text
     );
 

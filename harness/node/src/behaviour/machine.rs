@@ -67,6 +67,14 @@ pub(crate) trait Group: Any + Send + Sync {
 
     fn has_processes(&self) -> bool;
 
+    /// Keeps the statuses of the members that outlive their parents, while the result lives.
+    fn adopt_orphans(&self) -> Option<Box<dyn Any + Send>> {
+        None
+    }
+
+    /// The statuses of those that have ended since the last call. Call it only after the exit of the first process.
+    fn take_orphans(&self) -> Vec<ExitStatus>;
+
     /// Records the operations that it has printed so far.
     fn drain(&self) {}
 }

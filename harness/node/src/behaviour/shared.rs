@@ -50,7 +50,7 @@ pub struct SharedState {
     pub(super) common: CommonValues,
     /// Whether clients must begin no more operations.
     pub(crate) is_at_rest: AtomicBool,
-    /// The first states that nodes of this OS process have reported as false. Unless they held before, they leave no event.
+    /// The first states that nodes have reported as false. Unless they held before, they leave no event.
     pub denied_states: Mutex<BTreeSet<String>>,
     hosts: OnceLock<Vec<Host>>,
     notices: Mutex<Notices>,
@@ -70,6 +70,8 @@ pub struct StateUpdate {
     pub(crate) tallies: BTreeMap<String, TallyCounts>,
     /// What their `always!` and `sometimes!` reported.
     pub(crate) observed: Observed,
+    #[serde(default)]
+    denied_states: BTreeSet<String>,
 }
 
 impl fmt::Debug for SharedState {
@@ -231,8 +233,12 @@ impl SharedState {
 
     /// What this OS process knows by itself.
     pub fn export(&self) -> StateUpdate {
-        let observed = self.instruments.observed.lock().clone();
-        StateUpdate { registry: self.registry.entries(false), tallies: self.tallies.here(), observed }
+        StateUpdate {
+            registry: self.registry.entries(false),
+            tallies: self.tallies.here(),
+            observed: self.instruments.observed.lock().clone(),
+            denied_states: self.denied_states.lock().clone(),
+        }
     }
 
     /// Replaces what one start of a node exported before.
@@ -240,6 +246,7 @@ impl SharedState {
         self.registry.import(&update.registry);
         self.tallies.import(start, update.tallies);
         self.instruments.observed.lock().merge(update.observed);
+        self.denied_states.lock().extend(update.denied_states);
         self.touch();
     }
 }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 
+use regatta_scenario::model::NO_PANIC;
+
 use super::checker::{Checker, History};
 use super::event::EventKind;
 use super::rules::Rules;
@@ -24,7 +26,7 @@ pub(crate) fn built_in() -> LiteMap<String, Checker> {
 /// Those that name the rule that is broken.
 pub(crate) fn built_in_rules() -> LiteMap<String, Rules> {
     let all: [(&str, Rules); 2] =
-        [(panics::NO_PANIC, Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
+        [(NO_PANIC, Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
     by_name(all)
 }
 

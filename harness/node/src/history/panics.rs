@@ -9,9 +9,6 @@ use super::event::{Event, EventKind};
 use super::masked;
 use super::rules::{FinishedRun, Violation};
 
-/// The name of this checker in a file.
-pub const NO_PANIC: &str = "no-panic";
-
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     // Later panics are likely consequences.
     run.history.events.iter().filter_map(|event| violation(event, None)).take(1).collect()

@@ -1,16 +1,17 @@
 //! Notices the panics of tokio's tasks, which no process reports: tokio keeps them for a `JoinHandle` that no one may await.
 //!
-//! The same goes for a node's threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
+//! The same goes for a node's threads, simulated or real. It also keeps the place of the last panic, which code that catches a panic cannot learn.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
 use regatta_os::linked;
+use regatta_os::linked::family::{self, Family};
 use regatta_scenario::secrets::cut;
 
 use crate::history::{Event, EventKind, Recorder, current_node};
@@ -47,8 +48,17 @@ impl Panic {
     }
 }
 
-/// Records the panics of tasks on this thread from now on.
+/// The real threads that descend from a thread of a run. A pool of threads may outlive the run.
+struct Descendants(Weak<Recorder>);
+
+impl Family for Descendants {}
+
+/// Records the panics of tasks on this thread from now on, and those of the threads that it starts.
 pub(super) fn adopt_thread(recorder: Arc<Recorder>) {
+    // A simulated thread starts only simulated threads, and may belong to the family of its `main`.
+    if !linked::threads::is_member() && ONLY_NODE.get().is_none() {
+        uncounted(|| family::join(Arc::new(Descendants(Arc::downgrade(&recorder)))));
+    }
     RECORDER.set(Some(recorder));
 }
 
@@ -70,9 +80,13 @@ pub(super) fn notice(info: &PanicHookInfo<'_>) -> bool {
 
     if let Some(recorder) = recorder() {
         record(&recorder, info);
-    } else if let Some((recorder, node)) = ONLY_NODE.get() {
+        return true;
+    }
+    let of_process = ONLY_NODE.get().map(|(recorder, node)| (recorder.clone(), Some(node.to_string())));
+    let of_run = || Some((family::current::<Descendants>()?.0.upgrade()?, None));
+    if let Some((recorder, node)) = of_process.or_else(of_run) {
         let Panic { place, message } = Panic::of(info);
-        recorder.record(EventKind::TaskPanicked { node: Some(node.to_string()), place, message });
+        recorder.record(EventKind::TaskPanicked { node, place, message });
     }
     true
 }

@@ -31,6 +31,7 @@ pub(super) fn load(model: LoadModel, length: Duration) -> Load {
         amount: Amount::Duration(length),
         slices: 1,
         work: Duration::ZERO,
+        tolerate: Vec::new(),
     }
 }
 

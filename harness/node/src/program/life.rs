@@ -27,8 +27,6 @@ use crate::behaviour::machine::{Group, Stdout};
 use crate::behaviour::{Inbox, Setup};
 use crate::history::{SERVICE_FAILED, ServiceFailure};
 
-/// The kind of the event that says how a program has ended its shutdown, if that looks like an error.
-pub const UNCLEAN_STOP: &str = "unclean stop of a program";
 /// The kind of the event with which the probe of a state first answers that the state does not hold.
 pub const STATE_DENIED: &str = "state denied";
 
@@ -83,8 +81,6 @@ pub(super) enum End {
 /// How a child has ended, unless that is a failure.
 enum Exit {
     Clean,
-    /// The status of its shutdown looks like an error, and the file does not decide.
-    Unclean(ExitStatus),
     /// It has ended by itself, and is started again after a pause.
     Restart {
         status: ExitStatus,
@@ -201,13 +197,7 @@ impl Started {
 
     async fn run(&self, child: &mut Child, stopping: impl Future<Output = ()>) {
         let end = match self.supervise(child, stopping).await {
-            Ok(None) => End::Orderly,
-            Ok(Some(status)) => {
-                let unclean = format!("`{}` has ended its shutdown with {status}", self.setup.label);
-                let remedy = "list the right statuses in `stop_status`, and any other fails the run";
-                self.setup.record(UNCLEAN_STOP, &self.last_lines.below(format!("{unclean}; {remedy}")));
-                End::Orderly
-            }
+            Ok(()) => End::Orderly,
             Err(failure) => {
                 let failure = match failure {
                     Failure::Ended(ending) => self.last_lines.exit(ending),
@@ -220,21 +210,14 @@ impl Started {
         self.end.send_replace(Some(end));
     }
 
-    /// Returns the status of its shutdown, if that looks like an error and the file does not decide.
-    ///
     /// # Errors
     /// How the program has failed.
-    async fn supervise(
-        &self,
-        child: &mut Child,
-        stopping: impl Future<Output = ()>,
-    ) -> Result<Option<ExitStatus>, Failure> {
+    async fn supervise(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<(), Failure> {
         let mut stopping = pin!(stopping);
         loop {
             let started = self.setup.shared.recorder.now();
             let (status, after) = match self.follow(child, &mut stopping).await? {
-                Exit::Clean => return Ok(None),
-                Exit::Unclean(status) => return Ok(Some(status)),
+                Exit::Clean => return Ok(()),
                 Exit::Restart { status, after } => (status, after),
             };
 
@@ -244,7 +227,7 @@ impl Started {
             self.setup.record(Restarting::KIND, &Restarting { started, end });
             tokio::select! {
                 biased;
-                () = &mut stopping => return Ok(None),
+                () = &mut stopping => return Ok(()),
                 next = self.start_again(after) => *child = next?,
             }
         }
@@ -330,25 +313,29 @@ impl Started {
             StopSignal::Interrupt => Signal::INT,
             StopSignal::Quit => Signal::QUIT,
         };
+        let _adoption = child.group.adopt_orphans();
         child.group.signal(signal);
         self.pause(false);
 
+        let listed = Vec::from_iter(self.program.stop_status.iter().copied().map(i32::from));
+        let usual = [0, SIGNALLED + signal.as_raw()];
         let status = child.exit().await?;
-        let name = child.name.clone();
-        if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
-            return Err(Failure::Ended(Ending::CrashInShutdown { name, status: status.to_string() }));
-        }
-        let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or_default());
-        let listed = &self.program.stop_status;
-        let is_listed = listed.iter().any(|listed| i32::from(*listed) == code);
-        if !listed.is_empty() && !is_listed {
-            return Err(Failure::Ended(Ending::UnlistedStatus { name, status: status.to_string(), code }));
-        }
+        let first = judge_shutdown(&child.name, status, if listed.is_empty() { &usual } else { &listed });
 
-        group_has_ended(&*child.group).await;
-        // Programs report a clean shutdown with all sorts of codes, so another code is no failure by itself.
-        let is_clean = is_listed || code == 0 || code == SIGNALLED + signal.as_raw();
-        Ok(if is_clean { Exit::Clean } else { Exit::Unclean(status) })
+        // A shell dies of the signal at once, and leaves the shutdown to the server that it has started without `exec`.
+        let is_wrapper = status.signal() == Some(signal.as_raw());
+        if !is_wrapper {
+            first.clone().map_err(Failure::Ended)?;
+        }
+        let orphans = group_has_ended(&*child.group).await;
+        // A filter in the shell's pipe ends when its reader does.
+        let clean = [&listed[..], &usual, &[SIGNALLED + libc::SIGPIPE]].concat();
+        let mut orphans = orphans.into_iter().filter(|_| is_wrapper);
+        orphans
+            .try_for_each(|status| judge_shutdown(&child.name, status, &clean))
+            .and(first)
+            .map_err(Failure::Ended)?;
+        Ok(Exit::Clean)
     }
 
     /// Follows the program's states and readiness. Returns only if a probe cannot be asked at all, with the reason.
@@ -442,9 +429,26 @@ impl Started {
     }
 }
 
-/// A script may end before the processes that it has started.
-async fn group_has_ended(group: &dyn Group) {
+/// `clean` has the statuses with which a process may end its shutdown.
+fn judge_shutdown(name: &str, status: ExitStatus, clean: &[i32]) -> Result<(), Ending> {
+    let name = name.to_owned();
+    if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
+        return Err(Ending::CrashInShutdown { name, status: status.to_string() });
+    }
+    let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or_default());
+    if clean.contains(&code) {
+        Ok(())
+    } else {
+        Err(Ending::UnlistedStatus { name, status: status.to_string(), code })
+    }
+}
+
+/// A script may end before the processes that it has started. Returns how those have ended, as far as that is known.
+async fn group_has_ended(group: &dyn Group) -> Vec<ExitStatus> {
+    let mut orphans = group.take_orphans();
     while group.has_processes() {
         sleep(LOOK_FOR_END_EVERY).await;
+        orphans.extend(group.take_orphans());
     }
+    orphans
 }

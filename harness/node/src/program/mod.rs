@@ -32,7 +32,7 @@ mod words;
 pub use fault::FaultAttempt;
 pub use files::{CommandFiles, CommandOf};
 pub(crate) use life::Probing;
-pub use life::{STATE_DENIED, UNCLEAN_STOP};
+pub use life::STATE_DENIED;
 pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;

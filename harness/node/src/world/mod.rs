@@ -32,7 +32,7 @@ pub use context::{RunContext, RunSettings};
 pub use error::{Cause, NodeError, StartError};
 pub use inproc::InprocBackend;
 #[cfg(target_os = "linux")]
-pub use namespace::NamespaceLauncher;
+pub use namespace::{NamespaceLauncher, build_confined};
 pub use process::{
     ASK_VERSION, Clocks, Enclosure, Files, IN_CONTAINER, Launched, Launcher, LocalLauncher, NODE_VARIABLE,
     ProcessBackend, Programs, TEMPORARY, ToContainer, VERSION, Version, run_node_if_asked,
@@ -47,6 +47,4 @@ pub(crate) use view::ProcessView;
 pub use view::{LongCall, NodeView};
 pub use view_parts::{ViewParts, conditions};
 
-pub use crate::program::{
-    CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, STATE_DENIED, UNCLEAN_STOP,
-};
+pub use crate::program::{CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, STATE_DENIED};

@@ -290,31 +290,21 @@ impl Files {
     /// What limits the worth of the run, each as a sentence.
     pub fn notes(&self) -> Vec<String> {
         self.with(|state| {
-            let mut notes = Vec::from_iter(state.notes.iter().chain(&state.record_locks.held_twice).cloned());
-            notes.extend(state.programs.reach.notes.iter().cloned());
-            if state.nodes_with_files().is_empty() {
-                let has_programs = state.nodes.values().any(|it| it.keeps_inodes);
-                let folder = if has_programs { "its data folder" } else { "`Setup::data_path`" };
-                let note = format!("no node had a file in {folder}, so a power cut was only a crash");
-                notes.extend(state.has_cut_power.then_some(note));
-            }
-            notes
+            state.notes.iter().chain(&state.record_locks.held_twice).chain(&state.not_cut).cloned().collect()
         })
     }
 
-    /// Why power cuts have tested less than they seem to, each reason as a sentence.
-    pub fn why_not_cut(&self) -> Vec<String> {
+    /// Why the power cuts of the run could lose nothing, if that is so.
+    pub fn why_not_cut(&self) -> Option<String> {
         self.with(|state| {
-            let mut notes = Vec::from_iter(state.not_cut.iter().cloned());
             if state.nodes_with_files().is_empty() {
-                return notes;
+                let has_programs = state.nodes.values().any(|it| it.keeps_inodes);
+                let folder = if has_programs { "its data folder" } else { "`Setup::data_path`" };
+                return Some(format!("no node had a file in {folder}, so a power cut was only a crash"));
             }
-            if let Some(hidden) = state.hidden {
-                notes.push(format!("{NOT_CUT}, because the harness cannot see {hidden}"));
-            } else if state.has_cut_power && !self.are_followed {
-                notes.push(format!("{NOT_CUT}, unless the file has one, or lists them in `disk_faults`"));
-            }
-            notes
+            let hidden =
+                state.hidden.map(|hidden| format!("{NOT_CUT}, because the harness cannot see {hidden}"));
+            state.not_cut.first().cloned().or(hidden)
         })
     }
 
@@ -460,7 +450,7 @@ impl State {
     fn nodes_with_files(&self) -> BTreeSet<String> {
         let is_used = |node: &Node| fs::read_dir(&node.paths[0]).is_ok_and(|mut all| all.next().is_some());
         let now = self.nodes.iter().filter(|(_, node)| is_used(node)).map(|(name, _)| name);
-        now.chain(&self.with_files).cloned().collect()
+        now.chain(&self.with_files).chain(self.programs.reach.users_of_tmp()).cloned().collect()
     }
 }
 

@@ -10,7 +10,7 @@ pub(super) struct Reach {
     nodes: BTreeMap<String, Storage>,
     /// The message on the first fault that has missed. Its first line is the same for each seed.
     pub(super) miss: Option<String>,
-    /// On the power cuts that may have missed.
+    /// On the files in `/tmp` that power cuts have removed.
     pub(super) notes: BTreeSet<String>,
 }
 
@@ -27,6 +27,8 @@ struct Storage {
     /// Why the data folder has lost its model.
     unfollowed: Option<String>,
     has_written_data: bool,
+    /// Whether the power was cut since the node last started.
+    has_lost_power: bool,
     /// The first such files in `/tmp`, where many servers keep their data by default.
     written_temporary: Option<PathBuf>,
     synced_temporary: Option<PathBuf>,
@@ -62,7 +64,8 @@ impl Reach {
     /// `hidden` is what may have made files durable unseen.
     pub(super) fn cut_power(&mut self, node: &str, hidden: Option<&str>) {
         self.need_model(node);
-        let Some(it) = self.nodes.get(node) else { return };
+        let it = self.nodes.entry(node.to_owned()).or_default();
+        it.has_lost_power = true;
         let start = format!("a power cut cannot reach the files of `{node}`");
         let advice = |path: &Path| {
             format!(
@@ -79,10 +82,20 @@ impl Reach {
         // A file that is never synced may be a mere log, and a program with other data may sync a temporary file.
         match (it.synced_temporary.as_deref(), it.written_temporary.as_deref(), it.has_written_data) {
             (Some(path), _, false) => _ = self.miss.get_or_insert(format!("{start}\n{}", advice(path))),
-            (Some(path), _, true) | (None, Some(path), false) => {
-                self.notes.insert(format!("{start} in `/tmp`: {}", advice(path)));
+            (Some(path), _, true) | (None, Some(path), _) => {
+                self.notes.insert(format!("a power cut has emptied `/tmp` on `{node}`: {}", advice(path)));
             }
-            _ => {}
+            (None, None, _) => {}
         }
+    }
+
+    /// Whether a node that starts has an empty `/tmp`, as on a system that keeps that folder in memory.
+    pub(super) fn take_power_cut(&mut self, node: &str) -> bool {
+        self.nodes.get_mut(node).is_some_and(|it| std::mem::take(&mut it.has_lost_power))
+    }
+
+    /// The nodes whose programs have written to `/tmp`.
+    pub(super) fn users_of_tmp(&self) -> impl Iterator<Item = &String> {
+        self.nodes.iter().filter(|(_, it)| it.written_temporary.is_some()).map(|(node, _)| node)
     }
 }

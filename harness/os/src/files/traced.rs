@@ -78,7 +78,7 @@ pub(super) struct OfPrograms {
 
 impl OfPrograms {
     pub(super) fn likely_causes(&self) -> Vec<String> {
-        let mut causes = Vec::from_iter(self.refused.clone());
+        let mut causes = Vec::from_iter(self.refused.iter().chain(&self.reach.notes).cloned());
         if !self.hidden.is_empty() {
             let paths = Vec::from_iter(self.hidden.iter().map(String::as_str)).join(", ");
             causes.push(format!(
@@ -257,6 +257,11 @@ impl Files {
     /// Why a fault of the disk has missed its files, and the remedy. A run with programs then has no verdict.
     pub fn missed_fault(&self) -> Option<String> {
         self.lock().programs.reach.miss.clone()
+    }
+
+    /// Whether the power of a node was cut since the last call.
+    pub(crate) fn take_power_cut(&self, node: &str) -> bool {
+        self.lock().programs.reach.take_power_cut(node)
     }
 
     /// Spares a test the writing of a folder that is too large.

@@ -125,6 +125,11 @@ impl Programs {
         self.with(|tracer| !tracer.kernel.group_of(child).is_empty()).unwrap_or(false)
     }
 
+    /// How the members of a command's group have ended that have outlived their parents and its first process, since the last call.
+    pub fn take_orphans(&self, child: ChildId) -> Vec<ExitStatus> {
+        self.with(|tracer| tracer.kernel.take_orphans(child)).unwrap_or_default()
+    }
+
     /// Kills the process group of a command, and forgets the command.
     pub fn release(&self, child: ChildId) {
         self.with(|tracer| tracer.release(child));

@@ -74,6 +74,10 @@ impl Programs {
         match *self {}
     }
 
+    pub fn take_orphans(&self, _: ChildId) -> Vec<ExitStatus> {
+        match *self {}
+    }
+
     pub fn release(&self, _: ChildId) {
         match *self {}
     }

@@ -55,7 +55,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     run.name().clone_into(&mut measurement.benchmark.name);
     let mut lines = Vec::new();
     for (round, run) in &measurement.runs {
-        let mut run = ScenarioResult { evidence: None, warnings: Vec::new(), ..run.clone() };
+        let mut run = ScenarioResult { evidence: None, ..run.clone() };
         for (load, figures) in &mut run.figures {
             let breakdown = std::mem::take(&mut figures.breakdown);
             if !breakdown.is_empty() {

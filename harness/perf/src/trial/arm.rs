@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::format::FormatError;
-use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
+use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult, TRIAL_VARIABLE};
 use regatta_scenario::{World, exit, read_only};
 use regatta_suite::child::{self, STOPS_WITHIN};
 use regatta_suite::{Program, Stop};
@@ -56,6 +56,7 @@ impl Arm {
     pub(crate) fn command(&self, seed: u64) -> Command {
         let mut command = self.program.command();
         command.arg("run").arg(&self.scenario).args(["--json", "-", "--seed", &seed.to_string()]);
+        command.env(TRIAL_VARIABLE, "1");
         if let Some(world) = self.world {
             command.args(["--world", world.name()]);
         }

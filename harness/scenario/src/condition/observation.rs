@@ -73,6 +73,18 @@ impl Observation {
         changed
     }
 
+    /// For each node: the same, but that node is also in this state.
+    pub(super) fn with_state(&self, state: &str) -> impl Iterator<Item = Self> {
+        (0..).map_while(move |index| {
+            let mut changed = self.clone();
+            let Value::List(nodes) = changed.variables.get_mut("nodes")? else { return None };
+            if let Some(Value::List(states)) = entry(Arc::make_mut(nodes).get_mut(index)?, "states") {
+                *states = states.iter().cloned().chain([text(state)]).collect();
+            }
+            Some(changed)
+        })
+    }
+
     /// Whether the variables whose names occur in this text have the same values in another observation.
     pub(crate) fn agrees_on(&self, other: &Self, text: &str) -> bool {
         self.variables.iter().all(|(name, value)| other.variable(name) == Some(value) || !text.contains(name))

@@ -1,6 +1,6 @@
 //! Finds the part of a condition that has had nothing to test, such as `all` over a list that was always empty.
 //!
-//! That may be intended, so it is only ever a warning. A condition that plainly asks for an empty list gets none.
+//! A condition that plainly asks for an empty list has no such part.
 
 use super::coverage::{Coverage, Seen};
 use super::expression::{Expression, Function, Kind, Macro, Operator};
@@ -14,12 +14,25 @@ impl Condition {
         coverage.evaluate(self, observation).ok()?;
         coverage.vacuity(self)
     }
+
+    /// Whether it would have another value if one more node of this observation were in a state.
+    #[must_use]
+    pub fn turns_on_state(&self, observation: &Observation, state: &str) -> bool {
+        let value = self.evaluate(observation).ok();
+        observation.with_state(state).any(|changed| self.evaluate(&changed).ok() != value)
+    }
+
+    /// Whether it reads no variable.
+    #[must_use]
+    pub fn is_constant(&self) -> bool {
+        !self.words().any(|word| variables().any(|variable| variable == word))
+    }
 }
 
 impl Coverage {
     /// Why the condition has tested nothing in any of its evaluations, if that is so.
     pub(crate) fn vacuity(&self, condition: &Condition) -> Option<String> {
-        if !condition.words().any(|word| variables().any(|variable| variable == word)) {
+        if condition.is_constant() {
             return Some("it reads no variable".to_owned());
         }
         self.untested(&condition.expression, &condition.source)

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Evidence {
-    /// One for each expectation, in the order of the file.
+    /// One for each expectation, in the order of the file, and then one for each implied check.
     pub checks: Vec<CheckEvidence>,
     /// The clients, in the order of their labels.
     pub clients: Vec<ClientEvidence>,
@@ -30,6 +30,9 @@ pub struct Evidence {
     pub steps: u64,
     /// The steps that failed or ran out of time, in a file that tolerates that.
     pub tolerated_steps: Vec<ToleratedStep>,
+    /// What else limits the run's worth and is harmless or tolerated, each as a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// What became of one expectation.
@@ -40,6 +43,9 @@ pub struct CheckEvidence {
     pub id: String,
     /// Its result.
     pub result: CheckResult,
+    /// Whether the run has this check although the file does not name it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_implied: bool,
 }
 
 /// The result of a check.

@@ -117,9 +117,6 @@ pub struct Source {
     /// The notes of all its passing runs, or of all with one kind of fault. They limit what these runs prove.
     #[serde(default)]
     pub notes: Vec<String>,
-    /// What its passing runs have left untested, and signs that the service has not fully recovered.
-    #[serde(default)]
-    pub warnings: Vec<String>,
     /// The number of its runs in which a fault reached something. For a file, only the runs with added faults count.
     #[serde(default)]
     pub runs_with_faults: u64,
@@ -132,7 +129,7 @@ pub struct Source {
     /// Its `run` steps that have not always succeeded, by id or number. Under added faults, that is no finding.
     #[serde(default)]
     pub tolerated_steps: BTreeMap<String, ToleratedStep>,
-    /// Why faults were not tested: a command never succeeded, or the time was too short. Each sentence makes the search invalid.
+    /// What no run has tested, such as a fault whose command never succeeded. Each sentence makes the search invalid.
     #[serde(default)]
     pub untested_faults: Vec<String>,
 }

@@ -126,9 +126,6 @@ pub struct ScenarioResult {
     /// What it has examined. Each run that passes has this; one that ended before its checks has not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Evidence>,
-    /// What the file asks for and the run has not tested.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
 }
 
 /// A file with mistakes: nothing in it was run.
@@ -155,6 +152,12 @@ pub struct Deselected {
 pub const READY: &str = "ready";
 /// The line that gives it the turn.
 pub const GO: &str = "go";
+
+/// Is set for the runs that `bench` and `gate` start. Those commands judge the losses of a load themselves.
+pub const TRIAL_VARIABLE: &str = "REGATTA_TRIAL";
+
+/// Is set for the runs of a gate's base. It names a JSON file with pairs of paths: the nodes see the first at the second.
+pub const VIEW_VARIABLE: &str = "REGATTA_BASE_VIEW";
 
 /// How the finding of a load begins if the harness could not keep up. The gate repeats such a run, and a document of its base has
 /// only these words to tell it by. So they are a part of the format, and must not change.

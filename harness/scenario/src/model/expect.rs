@@ -6,7 +6,13 @@ use regatta_types::words;
 
 use super::fault::FaultFamily;
 use super::program::RunCommand;
+use super::scenario::Tolerance;
 use crate::condition::Condition;
+
+/// The share of its operations to which a client must get an answer while no fault is in force.
+pub const ANSWERED_DEFAULT: f64 = 0.5;
+/// The name of the checker that looks for panics.
+pub const NO_PANIC: &str = "no-panic";
 
 /// The keys whose values are conditions.
 pub(crate) const CONDITION_KEYS: [&str; 6] =
@@ -17,8 +23,8 @@ pub(crate) const CONDITION_KEYS: [&str; 6] =
 pub struct Expectation {
     /// Its id; also the point at which it is met.
     pub id: String,
-    /// Its line in the file, from 1.
-    pub line: usize,
+    /// Its line in the file, from 1; `None` if it is [implied](Self::implied).
+    pub line: Option<usize>,
     /// The key that the file uses for its rule.
     pub kind: &'static str,
     /// What must hold, and when.
@@ -35,6 +41,40 @@ pub struct Expectation {
     pub except: Vec<String>,
     /// With the checker `jepsen`: how it judges.
     pub printed: PrintedModel,
+    /// What does not keep the run from passing, if it concerns this expectation.
+    pub tolerate: Vec<Tolerance>,
+}
+
+impl Expectation {
+    /// A checker that judges a run although its file does not name it.
+    #[must_use]
+    pub fn implied(id: String, checker: &str) -> Self {
+        Self {
+            id,
+            line: None,
+            kind: "history",
+            rule: Rule::History(checker.to_owned()),
+            since: None,
+            until: None,
+            despite: None,
+            answered: None,
+            except: Vec::new(),
+            printed: PrintedModel::default(),
+            tolerate: Vec::new(),
+        }
+    }
+
+    /// Whether the file lacks it.
+    #[must_use]
+    pub const fn is_implied(&self) -> bool {
+        self.line.is_none()
+    }
+
+    /// Its checker, if its rule is `history`.
+    #[must_use]
+    pub fn checker(&self) -> Option<&str> {
+        if let Rule::History(name) = &self.rule { Some(name) } else { None }
+    }
 }
 
 /// How the operations that programs print are judged.

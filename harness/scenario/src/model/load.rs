@@ -6,6 +6,7 @@ use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::requests::{HttpRequests, RequestClient, Requests};
+use super::scenario::Tolerance;
 use super::step::Address;
 
 /// How much a load measures when its file does not say.
@@ -63,6 +64,8 @@ pub struct Load {
     pub slices: u64,
     /// How long each sender burns the processor before each request, as a client that is not idle would.
     pub work: Duration,
+    /// What does not keep the run from passing, if it concerns this load.
+    pub tolerate: Vec<Tolerance>,
 }
 
 impl Load {

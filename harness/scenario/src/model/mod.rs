@@ -26,7 +26,9 @@ pub use cell::Cell;
 pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Tcp, Trust};
 pub use command_fault::{CommandFault, PROGRAM_SEEDS};
 pub(crate) use expect::CONDITION_KEYS;
-pub use expect::{BuiltInModel, Expectation, IsolationLevel, PrintedModel, Rule, Snapshot, View};
+pub use expect::{
+    ANSWERED_DEFAULT, BuiltInModel, Expectation, IsolationLevel, NO_PANIC, PrintedModel, Rule, Snapshot, View,
+};
 pub use fault::{
     Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides,
     Target, WriteAim,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use regatta_types::words;
 
 use super::fault::Fault;
+use super::scenario::Tolerance;
 
 /// Faults between two points.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,6 +20,10 @@ pub struct Nemesis {
     pub until: Option<String>,
     /// When it strikes, and with what.
     pub strikes: Strikes,
+    /// Its line in the file, from 1.
+    pub line: usize,
+    /// What does not keep the run from passing, if it concerns this nemesis.
+    pub tolerate: Vec<Tolerance>,
 }
 
 /// When a nemesis strikes, and with what.

@@ -12,6 +12,7 @@ use super::{
     Action, Build, Cell, CommandFault, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis,
     NetworkShape, Node, Process, Program, Snapshot, Step, Template, Trust,
 };
+use crate::condition::Condition;
 use crate::diagnostic::suggestion;
 use crate::name_text;
 
@@ -72,6 +73,8 @@ pub struct Scenario {
     pub instant_first_start: bool,
     /// The faults of a disk that `explore` may add.
     pub disk_faults: Vec<DiskFault>,
+    /// Whether its file has that key. Otherwise `explore` adds power cuts if the service has files.
+    pub lists_disk_faults: bool,
     /// The faults that the file defines as commands.
     pub command_faults: Vec<CommandFault>,
     /// What a power cut must leave of real files.
@@ -218,6 +221,29 @@ impl Scenario {
         self.tolerate.contains(&tolerance)
     }
 
+    /// Whether `explore` may have drawn its faults, which is what it writes these two tolerances for.
+    #[must_use]
+    pub fn has_added_faults(&self) -> bool {
+        self.tolerates(Tolerance::FailedSteps) && self.tolerates(Tolerance::IdleFaults)
+    }
+
+    /// Whether a condition or a gate says how many requests this load may lose.
+    #[must_use]
+    pub fn bounds_loss_of(&self, load: &Load) -> bool {
+        let awaited = self.steps.iter().filter_map(|step| match &step.action {
+            Action::Await { condition, .. } => Some(condition),
+            _ => None,
+        });
+        let expected = self.expectations.iter().filter_map(|it| it.rule.condition());
+        // A chain that begins with the variable of a macro may stand for any load.
+        let is_of_load = |chain: &[String]| chain[0] != "loads" || [&load.id, ""].contains(&&*chain[1]);
+        let is_loss = |figure: &str| figure.rsplit('.').next() == Some("errors");
+
+        let mut chains = awaited.chain(expected).flat_map(Condition::reads);
+        chains.any(|chain| chain[1..].iter().any(|field| is_loss(field)) && is_of_load(&chain))
+            || self.gates.iter().any(|gate| gate.load == load.id && is_loss(&gate.figure))
+    }
+
     /// Whether the scenario has this tag.
     #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
@@ -321,10 +347,14 @@ words! {
         FailedSteps = "failed-steps",
         /// In a run with two builds, a node refuses a request or reply that it cannot read.
         RefusedMessages = "refused-messages",
-        /// A check could not have failed, as when no read was answered. The report has a warning instead.
+        /// A check could not have failed, as when no read was answered.
         ///
         /// `idle-faults` and `failed-steps` together imply this.
         MissingEvidence = "missing-evidence",
+        /// A load loses requests although no fault is in force.
+        LostRequests = "lost-requests",
+        /// The answers of a client violate its model, and no expectation names that client.
+        WrongAnswers = "wrong-answers",
     }
 }
 

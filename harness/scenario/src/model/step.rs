@@ -20,6 +20,7 @@ use super::cluster::Build;
 use super::expect::View;
 use super::fault::{Fault, Target};
 use super::program::RunCommand;
+use super::scenario::Tolerance;
 use crate::condition::Condition;
 
 /// The time that a step has when the file does not say.
@@ -41,6 +42,8 @@ pub struct Step {
     pub verb: &'static str,
     /// What it does.
     pub action: Action,
+    /// What does not keep the run from passing, if it concerns this step.
+    pub tolerate: Vec<Tolerance>,
 }
 
 /// The receiver of a message, link or exit signal.

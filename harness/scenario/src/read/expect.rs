@@ -4,7 +4,9 @@ use super::choice::Choice;
 use super::fields::Fields;
 use super::program::expected_command;
 use super::schema;
-use crate::model::{BuiltInModel, Expectation, IsolationLevel, JEPSEN, PrintedModel, Rule, Snapshot};
+use crate::model::{
+    BuiltInModel, Expectation, IsolationLevel, JEPSEN, NO_PANIC, PrintedModel, Rule, Snapshot, Tolerance,
+};
 
 /// The checkers of recorded histories that every build has.
 const CHECKERS: [&str; 9] = [
@@ -13,7 +15,7 @@ const CHECKERS: [&str; 9] = [
     "down-once",
     "names",
     "linearizable",
-    "no-panic",
+    NO_PANIC,
     "finished",
     "answers-again",
     JEPSEN,
@@ -64,13 +66,13 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
     if !matches!(rule, Rule::History(_)) {
         f.ignores("answered", "only the clients of a `history` have operations");
     }
-    if !matches!(&rule, Rule::History(checker) if checker == "no-panic") {
+    if !matches!(&rule, Rule::History(checker) if checker == NO_PANIC) {
         f.ignores("except", "it lists the panics that the checker `no-panic` accepts");
     }
 
     Expectation {
         id: f.text("id", "converges").required(),
-        line: f.line(),
+        line: Some(f.line()),
         since: f.point("since").optional(),
         until: f.point("until").optional(),
         despite: f.words("despite").about("The added faults under which `explore` judges it.").optional(),
@@ -83,6 +85,7 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
             .about("How the messages of intended panics begin.")
             .or_default(),
         printed: printed_model(f, &rule),
+        tolerate: f.tolerances(&[Tolerance::MissingEvidence]),
         kind,
         rule,
     }

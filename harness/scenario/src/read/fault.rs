@@ -11,7 +11,7 @@ use super::names::choice_in_group;
 use super::{command_fault, schema};
 use crate::model::{
     Effect, Fault, FaultKind, Nemesis, NetworkShape, NodeFault, PartitionShape, Path, Sides, Strikes, Target,
-    WriteAim, WriteMoment,
+    Tolerance, WriteAim, WriteMoment,
 };
 
 /// The faults. To add one, add it here and to [`FaultKind`].
@@ -255,6 +255,8 @@ pub(super) fn nemesis(f: &Fields<'_>) -> Nemesis {
         from: f.point("from").optional(),
         until: f.point("until").optional(),
         strikes: f.one_of("schedule", SCHEDULES).1,
+        line: f.line(),
+        tolerate: f.tolerances(&[Tolerance::IdleFaults]),
     }
 }
 

@@ -101,8 +101,9 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .or(false),
         disk_faults: f
             .words("disk_faults")
-            .about("The faults of a disk that `explore` may add.")
+            .about("The faults of a disk that `explore` may add; power cuts if absent.")
             .or_default(),
+        lists_disk_faults: f.has("disk_faults"),
         file_system: f.word("file_system").about("What a power cut must leave of real files.").or_default(),
         shared_paths: program::shared_paths(f),
         known: known(f),

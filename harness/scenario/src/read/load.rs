@@ -13,7 +13,7 @@ use super::requests;
 use crate::document::RequestTimes;
 use crate::model::{
     AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, NodeFigure, PAYLOAD_BYTES_DEFAULT,
-    Round,
+    Round, Tolerance,
 };
 
 /// What a load does once, and measures.
@@ -119,6 +119,7 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
         amount: duration.map(Amount::Duration).or(messages.map(Amount::Messages)).unwrap_or(AMOUNT_DEFAULT),
         slices: slices.unwrap_or(1),
         work: f.duration("work").or_default(),
+        tolerate: f.tolerances(&[Tolerance::LostRequests, Tolerance::MissingEvidence]),
     };
     if load.work > Duration::from_secs(WORK_SECONDS_MAX) {
         f.flaw("work", format!("`work` must be at most {WORK_SECONDS_MAX}s"), "use a shorter time");

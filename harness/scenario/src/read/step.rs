@@ -7,7 +7,7 @@ use super::limits::{MESSAGES_MAX, SENDERS_MAX};
 use super::program::run;
 use crate::model::{
     Action, Actor, AttachList, AttachQuery, Dial, DialResult, Heal, PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT,
-    ScopedName, Spawn, SpawnResult, Step,
+    ScopedName, Spawn, SpawnResult, Step, Tolerance,
 };
 
 /// The verbs. To add one, add it here and to [`Action`]: the reader, its messages, the capabilities and the JSON schema
@@ -190,7 +190,8 @@ pub(super) fn step(f: &Fields<'_>) -> Step {
         Action::Load(_) => f.ignores("within", "loads are bounded by the scenario's `timeout`"),
         _ => {}
     }
-    Step { id, line: f.line(), within, verb, action }
+    let tolerate = f.tolerances(&[Tolerance::IdleFaults, Tolerance::MissingEvidence]);
+    Step { id, line: f.line(), within, verb, action, tolerate }
 }
 
 fn register(f: &Fields<'_>) -> Action {

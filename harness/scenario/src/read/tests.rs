@@ -130,7 +130,7 @@ fn an_expectation_keeps_its_window() {
     assert!(
         matches!(expectation.rule, Rule::Eventually { within: Some(within), .. } if within.as_secs() == 2)
     );
-    assert_eq!((expectation.since.as_deref(), expectation.line), (Some("a"), 8));
+    assert_eq!((expectation.since.as_deref(), expectation.line), (Some("a"), Some(8)));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use super::schema;
 use super::units::{self, BIT_RATE, DURATION, SIZE};
 use crate::condition::{Condition, Declared, Ids};
 use crate::diagnostic::{Problem, suggestion};
-use crate::model::PAYLOAD_BYTES_MIN;
+use crate::model::{PAYLOAD_BYTES_MIN, Tolerance};
 use crate::tree::{Text, Value};
 
 impl Placeholder for Condition {
@@ -197,6 +197,18 @@ impl Fields<'_> {
 
     pub(super) fn words<T: Words>(&self, key: &'static str) -> Found<'_, Vec<T>> {
         self.list(key, T::ALL[0].name(), &schema::word::<T>, Given::word)
+    }
+
+    /// The key `tolerate` of one table, which may have only the `possible` words.
+    pub(super) fn tolerances(&self, possible: &[Tolerance]) -> Vec<Tolerance> {
+        let about = "What does not keep the run from passing, for this table alone.";
+        let all: Vec<Tolerance> = self.words("tolerate").about(about).or_default();
+        if let Some(other) = all.iter().find(|it| !possible.contains(it)) {
+            let names = Vec::from_iter(possible.iter().map(|it| it.name())).join("` and `");
+            let help = format!("it can tolerate `{names}`; list anything else above the first table");
+            self.report("tolerate", format!("this table cannot tolerate `{}`", other.name()), help.as_str());
+        }
+        all
     }
 
     pub(super) fn condition(&self, key: &'static str) -> Found<'_, Condition> {

@@ -5,9 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::Fields;
-use crate::model::{
-    Action, Build, GateRule, INSTRUCTIONS, JEPSEN, Load, Rule, SYSCALLS, Scenario, Tolerance, World,
-};
+use crate::model::{Action, Build, GateRule, INSTRUCTIONS, JEPSEN, Load, Rule, SYSCALLS, Scenario, World};
 
 /// Reports gates on figures that their load does not have, and a checker whose events no process records.
 pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
@@ -85,10 +83,8 @@ fn check_counted_requests(f: &Fields<'_>, scenario: &Scenario) {
 }
 
 fn check_printed_histories(f: &Fields<'_>, scenario: &Scenario) {
-    if scenario.programs().any(|(_, program)| program.prints_history) {
-        return check_history_is_read(f, scenario);
-    }
-    if f.context.vocabulary.checkers.contains(JEPSEN) {
+    let is_printed = scenario.programs().any(|(_, program)| program.prints_history);
+    if is_printed || f.context.vocabulary.checkers.contains(JEPSEN) {
         return;
     }
     for (index, expectation) in scenario.expectations.iter().enumerate() {
@@ -100,32 +96,6 @@ fn check_printed_histories(f: &Fields<'_>, scenario: &Scenario) {
                 "give the client's process `history = \"jepsen\"`",
             );
         }
-    }
-}
-
-/// Warns of a printed history that no expectation can read. The run would be invalid.
-fn check_history_is_read(f: &Fields<'_>, scenario: &Scenario) {
-    let may_read = |rule: &Rule| match rule {
-        Rule::History(name) => {
-            [JEPSEN, "answers-again"].contains(&name.as_str()) || f.context.vocabulary.checkers.contains(name)
-        }
-        Rule::Command { run, .. } => run.reads_history(),
-        _ => false,
-    };
-    if scenario.tolerates(Tolerance::MissingEvidence)
-        || scenario.expectations.iter().any(|it| may_read(&it.rule))
-    {
-        return;
-    }
-
-    // A table stands for one process or more.
-    let mut tables = (0..scenario.processes.len()).map(|index| f.nth("process", index));
-    if let Some(client) = tables.find(|table| table.has("history")) {
-        client.warn(
-            "history",
-            "no expectation judges this history",
-            "add an [[expect]] with `history = \"jepsen\"`",
-        );
     }
 }
 

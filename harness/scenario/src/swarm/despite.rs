@@ -1,13 +1,13 @@
 //! Which expectations must hold under added faults.
 //!
-//! The key `despite` decides. Without it, a checker of the history must hold under all faults, and so must a condition on the
-//! end state that a cluster can [regain](is_regained). Any other expectation may be false only because of an added fault.
+//! The key `despite` decides. Without it, a checker, a command, an `always` and a `never` must hold under all faults, and so must
+//! a condition on the end state that a cluster can [regain](is_regained). Any other expectation may be false only because of an added fault.
 
-use super::{ANSWERS_AGAIN, CONVERGES, NO_PANIC, push};
+use super::{ANSWERS_AGAIN, CONVERGES, LAST_AWAIT, push};
 use crate::draft::{Draft, Part, words};
 use crate::model::{
-    self, Action, Connect, Expectation, Fault, FaultFamily, FaultKind, NodeFault, Point, Process, Rule,
-    Scenario,
+    self, ANSWERED_DEFAULT, Action, Connect, Expectation, Fault, FaultFamily, FaultKind, NO_PANIC, NodeFault,
+    Point, Process, Rule, Scenario, Tolerance,
 };
 use crate::tree::{Node, Table};
 
@@ -18,6 +18,8 @@ pub(super) struct Claim {
     pub(super) despite: Vec<FaultFamily>,
     /// Whether the file does not ask for it, so that it can be left out if the file keeps it from holding.
     pub(super) is_assumed: bool,
+    /// Whether its checker may be that of clients, which a run without this expectation would imply.
+    pub(super) has_checker: bool,
 }
 
 /// Leaves in `draft` the expectations that must hold under some faults, and adds those of every file. Returns them in order.
@@ -26,11 +28,16 @@ pub(super) fn rewrite(scenario: &Scenario, draft: &mut Draft) -> Vec<Claim> {
     let own = own.filter_map(|(index, expectation)| Some((index, claim(expectation, scenario)?)));
     let (kept, mut claims): (Vec<usize>, Vec<Claim>) = own.unzip();
     *draft = draft.keep(Part::Expect, &kept);
+    // The condition that allows a loss is among those that are left out.
+    if scenario.loads.iter().any(|load| scenario.bounds_loss_of(load)) {
+        *draft = draft.tolerating(Tolerance::LostRequests);
+    }
 
     let tree = draft.tree_mut();
     tree.tables_mut("expect").for_each(without_deadline);
-    // Added faults may keep any share of the operations from being answered.
-    tree.tables_mut("expect").for_each(|expectation| expectation.remove(&["answered"]));
+    for (table, index) in tree.tables_mut("expect").zip(&kept) {
+        without_share(table, &scenario.expectations[*index]);
+    }
     free_from_expectations(scenario, tree);
 
     for (id, rule, value) in added(scenario) {
@@ -39,21 +46,24 @@ pub(super) fn rewrite(scenario: &Scenario, draft: &mut Draft) -> Vec<Claim> {
             expectation.set("id", Node::text(id));
             expectation.set(rule, Node::text(value));
             push(tree, "expect", expectation);
-            claims.push(Claim { id: id.to_owned(), despite: vec![FaultFamily::All], is_assumed: true });
+            let despite = vec![FaultFamily::All];
+            claims.push(Claim { id: id.to_owned(), despite, is_assumed: true, has_checker: false });
         }
     }
     claims
 }
 
 fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
-    let is_step =
-        |point: &Option<String>| point.iter().all(|id| matches!(scenario.point(id), Some(Point::Step(_))));
+    // Added faults may keep an expectation from being met, and then nothing can count from it.
+    let is_reached = |point: &Option<String>| {
+        point.iter().all(|id| matches!(scenario.point(id), Some(Point::Step(_) | Point::Load(_))))
+    };
     let (can_count, counts) = match &expectation.rule {
         Rule::History(_) | Rule::Command { .. } => (true, true),
         Rule::Always(_) | Rule::Never(_) => {
-            (is_step(&expectation.since) && is_step(&expectation.until), false)
+            (is_reached(&expectation.since) && is_reached(&expectation.until), true)
         }
-        Rule::Finally { after: after @ Some(_), .. } => (is_step(after), false),
+        Rule::Finally { after: after @ Some(_), .. } => (is_reached(after), false),
         Rule::Finally { condition, .. } => (true, is_regained(condition.source(), scenario)),
         Rule::Eventually { condition, .. } => {
             (expectation.until.is_none(), is_regained(condition.source(), scenario))
@@ -61,14 +71,26 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
         Rule::Sometimes(_) => (false, false),
     };
 
-    let despite = expectation.despite.clone().or_else(|| counts.then(|| vec![FaultFamily::All]))?;
-    let is_assumed = expectation.despite.is_none() && expectation.rule.condition().is_some();
-    can_count.then(|| Claim { id: expectation.id.clone(), despite, is_assumed })
+    // Every run looks for panics, and only this expectation says which are intended.
+    let listed = expectation.despite.clone().filter(|_| expectation.checker() != Some(NO_PANIC));
+    let is_assumed = listed.is_none() && expectation.rule.condition().is_some();
+    let despite = listed.or_else(|| counts.then(|| vec![FaultFamily::All]))?;
+    let has_checker = expectation.checker().is_some();
+    can_count.then(|| Claim { id: expectation.id.clone(), despite, is_assumed, has_checker })
+}
+
+/// Added faults may keep any share of the operations from being answered. But a file that demands less than every run does
+/// still has to say so.
+fn without_share(table: &mut Table, expectation: &Expectation) {
+    match expectation.answered {
+        Some(share) if share < ANSWERED_DEFAULT => table.set("answered", Node::text("0%")),
+        _ => table.remove(&["answered"]),
+    }
 }
 
 /// The expectations that every file gets: id, rule and value.
 fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
-    let mut added = vec![(NO_PANIC, "history", "no-panic".to_owned())];
+    let mut added = Vec::new();
     if is_mesh(scenario) {
         // Only a suite's own behaviours can be clients. A crash undoes what a step did to a process.
         let is_own = |process: &Process| crate::behaviours().all(|known| known != process.behaviour);
@@ -90,7 +112,7 @@ fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
         && !scenario.expectations.iter().any(is_of_end)
         && is_regained(condition, scenario)
     {
-        added.push(("explore-last-await", "finally", condition.to_owned()));
+        added.push((LAST_AWAIT, "finally", condition.to_owned()));
     }
     added
 }

@@ -43,24 +43,32 @@ use length::Length;
 use pace::Clients;
 use strikes::Storm;
 
+use crate::Words;
 use crate::draft::{Draft, Part};
 use crate::model::{self, CommandFault, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
 
-/// The id of the added expectation that no process or task panics.
-pub const NO_PANIC: &str = "explore-no-panic";
 /// The id of the added expectation that the nodes end up as one cluster.
 pub const CONVERGES: &str = "explore-converges";
 /// The id of the added expectation that clients get answers after the faults.
 pub const ANSWERS_AGAIN: &str = "explore-answers-again";
 
+/// The id of the added expectation that the condition of the last `await` holds again.
+const LAST_AWAIT: &str = "explore-last-await";
+
+/// Whether `explore` has added the expectation with this id.
+#[must_use]
+pub fn is_added(id: &str) -> bool {
+    [CONVERGES, ANSWERS_AGAIN, LAST_AWAIT].contains(&id)
+}
+
 /// A scenario to which seeds add faults.
 #[derive(Debug, Clone)]
 pub struct Swarm {
     title: String,
-    /// The file with all of its own expectations, and the added check for panics.
+    /// The file with all of its own expectations.
     written: Draft,
     base: Draft,
     /// One for each expectation of `base`.
@@ -87,14 +95,9 @@ impl Swarm {
         let mut base = base::of(scenario);
         let claims = despite::rewrite(scenario, &mut base);
 
-        let mut written = Draft::of(scenario, 0).tolerating(Tolerance::IdleFaults);
-        if scenario.point(NO_PANIC).is_none() {
-            push(written.tree_mut(), "expect", table(&format!("id = '{NO_PANIC}'\nhistory = 'no-panic'")));
-        }
-
-        let mut swarm = Self {
+        Self {
             title: scenario.title(),
-            written,
+            written: Draft::of(scenario, 0).tolerating(Tolerance::IdleFaults),
             base,
             claims,
             nodes: scenario.nodes.clone(),
@@ -107,10 +110,7 @@ impl Swarm {
             command_faults: scenario.command_faults.clone(),
             moments: Vec::new(),
             aims: Aims::default(),
-        };
-        let intended = scenario.expectations.iter().flat_map(|expectation| expectation.except.clone());
-        swarm.excuse_panics(&intended.collect::<Vec<_>>());
-        swarm
+        }
     }
 
     /// Lets the file allow the faults of a disk that are among these families, as if it listed them in `disk_faults`.
@@ -124,29 +124,12 @@ impl Swarm {
         }
     }
 
-    /// The file as it is written, for this seed and with a check for panics.
+    /// The file as it is written, for this seed.
     #[must_use]
     pub fn as_written(&self, seed: u64) -> String {
         let mut draft = self.written.clone();
         draft.tree_mut().set("seed", seed);
         draft.text()
-    }
-
-    /// Lets the added check for panics also accept the messages that begin with these texts.
-    pub fn excuse_panics(&mut self, messages: &[String]) {
-        // A file cannot contain `${` except for its matrix, so such a text ends after the `$`.
-        let messages: Vec<&str> =
-            messages.iter().map(|text| text.find("${").map_or(&**text, |at| &text[..=at])).collect();
-        for draft in [&mut self.base, &mut self.written] {
-            for check in draft.tree_mut().tables_mut("expect").filter(|it| it.text("id") == Some(NO_PANIC)) {
-                let mut all: BTreeSet<&str> = check.texts("except").collect();
-                all.extend(&messages);
-                if !all.is_empty() {
-                    let except: Node = all.into_iter().map(Node::text).collect();
-                    check.set("except", except);
-                }
-            }
-        }
     }
 
     /// The file without added faults. A run of it tells [`learn`](Self::learn) what to expect.
@@ -199,6 +182,18 @@ impl Swarm {
     #[must_use]
     pub fn kinds_of_faults(allowed: &[FaultFamily]) -> BTreeSet<&'static str> {
         strikes::kinds(allowed).collect()
+    }
+
+    /// The families that have none of the faults of a scenario.
+    #[must_use]
+    pub fn families_besides(scenario: &Scenario) -> Vec<FaultFamily> {
+        let is_used = |family: &FaultFamily| match family {
+            FaultFamily::All => true,
+            FaultFamily::FaultPoints => scenario.fault_points > 0.0,
+            FaultFamily::StartCut => scenario.faults().any(|fault| fault.name == "partition"),
+            _ => strikes::kinds(&[*family]).any(|kind| scenario.faults().any(|fault| fault.name == kind)),
+        };
+        FaultFamily::ALL.iter().copied().filter(|family| !is_used(family)).collect()
     }
 
     /// The ids of the expectations that are judged under some added faults.
@@ -268,7 +263,11 @@ impl Swarm {
         let holds = |claim: &Claim| families.iter().all(|family| family.is_among(&claim.despite));
         let claims = self.claims.iter().enumerate().filter(|(_, claim)| !claim.despite.is_empty());
         let kept: Vec<usize> = claims.filter(|(_, claim)| holds(claim)).map(|(at, _)| at).collect();
-        self.base.keep(Part::Expect, &kept)
+        let draft = self.base.keep(Part::Expect, &kept);
+
+        let mut left_out = self.claims.iter().enumerate().filter(|(at, _)| !kept.contains(at));
+        let frees_clients = left_out.any(|(_, claim)| claim.has_checker);
+        if frees_clients { draft.tolerating(Tolerance::WrongAnswers) } else { draft }
     }
 }
 

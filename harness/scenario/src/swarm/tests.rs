@@ -56,7 +56,7 @@ fn a_seed_repeats_its_file_and_seeds_differ_in_their_kinds_of_faults() {
 }
 
 #[test]
-fn checkers_and_states_that_return_are_judged_and_the_rest_only_if_the_file_says_so() {
+fn checkers_invariants_and_states_that_return_are_judged_and_the_rest_only_if_the_file_says_so() {
     let swarm = swarm(
         r#"expect = [
             { id = "checker", history = "order" },
@@ -64,8 +64,8 @@ fn checkers_and_states_that_return_are_judged_and_the_rest_only_if_the_file_says
             { id = "name", finally = "'echo' in nodes[0].names" },
             { id = "owner", finally = "nodes[0].names['echo'] == 'n1'" },
             { id = "counter", finally = "nodes.all(n, n.nodes_down == 0)" },
-            { id = "quiet", always = "nodes.all(n, n.running)" },
-            { id = "invariant", always = "names.size() <= 1", despite = "all" },
+            { id = "quiet", always = "nodes.all(n, n.running)", despite = [] },
+            { id = "invariant", always = "names.size() <= 1" },
             { id = "excused", history = "names", despite = [] },
             { id = "proof", sometimes = "names.size() == 1" },
         ]"#,
@@ -85,7 +85,7 @@ fn what_a_step_has_built_need_not_return() {
     let swarm = swarm(
         r#"step = [{ register = { process = "echo", global = "more" } }, { await = "'more' in nodes[0].names" }]"#,
     );
-    assert_eq!(Vec::from_iter(swarm.judged()), ["explore-no-panic", "explore-converges"]);
+    assert_eq!(Vec::from_iter(swarm.judged()), ["explore-converges"]);
 }
 
 #[test]
@@ -122,17 +122,24 @@ fn a_step_that_heals_all_leaves_the_added_faults_alone() {
 #[test]
 fn nodes_that_move_need_not_find_each_other_again() {
     let swarm = swarm("step = [{ fault = { rebind = 'n1' } }, { await = 'nodes[0].members.size() == 3' }]");
-    assert_eq!(Vec::from_iter(swarm.judged()), ["explore-no-panic"]);
+    assert_eq!(swarm.judged().count(), 0);
 }
 
 #[test]
-fn any_message_of_a_panic_can_be_excused() {
-    let start = "\"key\" is 'bad'\n\\ \u{1b} $";
-    let mut swarm = swarm("step = [{ sleep = '1s' }]");
-    swarm.excuse_panics(&[format!("{start}{{key}}")]);
-    for text in [swarm.as_written(8), swarm.text(1, ALL)] {
-        assert_eq!(read(&text).expectations[0].except, [start]);
-    }
+fn what_a_file_intends_stays_intended_under_added_faults() {
+    let swarm = swarm(
+        "load = [{ id = 'l', from = 'n1', to = 'echo', model = 'closed' }]
+        step = [{ load = 'l' }]
+        expect = [
+            { id = 'panics', history = 'no-panic', except = 'no paper', despite = [] },
+            { id = 'few', finally = 'loads.l.errors < 9' },
+            { id = 'fragile', history = 'names', despite = 'loss' },
+        ]",
+    );
+    let scenario = read(&swarm.text(1, &[FaultFamily::Crash]));
+    assert_eq!(scenario.expectations[0].except, ["no paper"]);
+    assert!(scenario.tolerates(Tolerance::LostRequests) && scenario.tolerates(Tolerance::WrongAnswers));
+    assert!(!read(&swarm.text(1, &[FaultFamily::Loss])).tolerates(Tolerance::WrongAnswers));
 }
 
 /// The files of many seeds, for a file whose steps took 3 s in its rehearsal, and whose `user` is a client.

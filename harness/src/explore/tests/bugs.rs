@@ -270,7 +270,8 @@ fn a_wrong_body_neither_hides_an_audit_nor_hides_behind_a_known_error() {
 fn a_check_of_a_body_that_never_comes_makes_a_run_and_a_search_invalid() {
     let bench = web_bench();
     for (path, code, invalid_runs) in [("/typo", exit::INVALID, 1), ("/", exit::PASS, 0)] {
-        let exploration = bench.explore(bench.file(&web_file(path, "right"), &[FaultFamily::Clock]), 7..9);
+        let file = format!("tolerate = ['lost-requests']\n{}", web_file(path, "right"));
+        let exploration = bench.explore(bench.file(&file, &[FaultFamily::Clock]), 7..9);
         assert_eq!(
             (exploration.exit_code(), exploration.runs.unjudged),
             (code, invalid_runs),

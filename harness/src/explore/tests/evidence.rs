@@ -4,7 +4,7 @@ use regatta_scenario::document::finding::Subject;
 
 use super::super::tally::{Origin, Tally, Trial};
 use super::*;
-use crate::run::RemarkKind::{HalfRecovered, Other, ToleratedStep};
+use crate::run::RemarkKind::{Other, Restarted, ToleratedStep, Untested};
 use crate::run::RunResult;
 
 #[test]
@@ -58,7 +58,7 @@ fn runs_at_a_limit_of_the_harness_are_neither_findings_nor_passes() {
 }
 
 #[test]
-fn a_search_whose_faults_reach_nothing_is_invalid_unless_it_is_short() {
+fn a_search_whose_faults_reach_nothing_is_invalid() {
     let bench = Bench::new(Behaviours::default());
     let explore = |family, seeds| {
         let text = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2, cluster = false }]
@@ -74,14 +74,14 @@ fn a_search_whose_faults_reach_nothing_is_invalid_unless_it_is_short() {
     }
 
     let short = explore(FaultFamily::Partition, 1..2);
-    assert_prints(&short, &["no added fault has reached anything in 1 run", "no finding, but"]);
+    assert_prints(&short, &["no added fault has reached anything in 1 run", "an invalid search"]);
     let busy = explore(FaultFamily::Crash, 0..8);
-    assert_eq!([short.exit_code(), busy.exit_code()], [exit::PASS; 2]);
+    assert_eq!([short.exit_code(), busy.exit_code()], [exit::INVALID, exit::PASS]);
     assert!(!printed(&busy).contains("answers-again"), "there is no client");
 }
 
 #[test]
-fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() {
+fn a_search_shows_the_notes_of_all_runs_with_faults_and_each_restart() {
     let options = RunOptions::default();
     let sources = [generator(|_| "step = [{ sleep = '1ms' }]".to_owned())];
     let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
@@ -89,23 +89,59 @@ fn a_search_shows_the_warnings_of_all_runs_with_faults_and_each_half_recovery() 
 
     let usual = "step 1 (`await`) has failed, which the file tolerates";
     let mut tally = Tally::new(0, &sources);
-    for (seed, origin, warnings) in [
+    for (seed, origin, notes) in [
         (0, Origin::AsWritten, &[][..]),
-        (2, Origin::AddedFaults, &[(Other, "7 missed"), (ToleratedStep, usual), (HalfRecovered, "no put")]),
+        (2, Origin::AddedFaults, &[(Other, "7 missed"), (ToleratedStep, usual), (Restarted, "a restart")]),
         (1, Origin::AddedFaults, &[(Other, "4 missed"), (ToleratedStep, usual), (Other, "by chance")]),
     ] {
-        let warnings = warnings.iter().map(|(kind, text)| kind.clone().saying((*text).to_owned())).collect();
-        let result =
-            Ok(RunReport { result: RunResult { warnings, ..passed.result.clone() }, ..passed.clone() });
+        let notes = notes.iter().map(|(kind, text)| kind.clone().saying((*text).to_owned())).collect();
+        let result = Ok(RunReport { result: RunResult { notes, ..passed.result.clone() }, ..passed.clone() });
         tally.add(Trial { source: 0, seed, origin, twice: false, result });
     }
     tally.close(&sources);
     assert_prints(
         &tally.document,
-        &["warning  g: in 2 of 3 passing runs, as with seed 1: 4 missed", "no put"],
+        &["note  g: in 2 of 3 passing runs, as with seed 1: 4 missed", "a restart"],
     );
     assert!(!printed(&tally.document).contains("by chance"));
     assert!(!printed(&tally.document).contains(usual));
+}
+
+#[test]
+fn a_search_is_invalid_if_every_run_has_left_the_same_thing_untested() {
+    let options = RunOptions::default();
+    let sources = [generator(|_| "step = [{ sleep = '1ms' }]".to_owned())];
+    let scenario = sources[0].scenario(0, &options, drop).expect("it is valid");
+    let passed = run::run(Arc::new(scenario), World::Sim, &options);
+
+    for (runs_with_gap, code) in [(6, exit::INVALID), (5, exit::PASS)] {
+        let mut tally = Tally::new(0, &sources);
+        for seed in 0..6 {
+            let gap = Untested("idle-faults".to_owned()).saying("the fault did nothing".to_owned());
+            let notes = Vec::from_iter((seed < runs_with_gap).then_some(gap));
+            let result =
+                Ok(RunReport { result: RunResult { notes, ..passed.result.clone() }, ..passed.clone() });
+            tally.add(Trial { source: 0, seed, origin: Origin::AsWritten, twice: false, result });
+        }
+        tally.close(&sources);
+        assert_eq!(tally.document.exit_code(), code);
+    }
+}
+
+#[test]
+fn an_invariant_must_hold_under_all_faults_and_its_finding_says_how_to_narrow_it() {
+    let bench = Bench::new(Behaviours::default());
+    let search = |despite: &str| {
+        let expect = format!("{{ id = 'up', always = 'nodes.all(n, n.running)', {despite} }}");
+        bench.search(&format!("step = [{{ sleep = '1s' }}]\nexpect = [{expect}]"), 7..8)
+    };
+
+    let found = search("");
+    assert_finds(&found, "`always` did not hold");
+    let advice = found.findings[0].run_notes.join("");
+    let (_, narrowed) = advice.split_once("give it `").expect("it has advice");
+    assert!(narrowed.contains("\"partition\"") && !narrowed.contains("crash"), "{advice}");
+    assert_eq!(search(narrowed.split('`').next().unwrap_or_default()).exit_code(), exit::PASS);
 }
 
 #[test]

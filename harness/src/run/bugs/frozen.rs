@@ -29,6 +29,11 @@ pub(super) fn sentence(kind: &Kind) -> String {
         Kind::TooFewAnswers(checker) => {
             format!("only # of # operations of `{checker}` were answered, and `answered` is #")
         }
+        Kind::FewAnswers => "few operations are answered".to_owned(),
+        Kind::Hang => "an operation hangs".to_owned(),
+        Kind::NoRecovery(None) => "no operation is answered any more".to_owned(),
+        Kind::NoRecovery(Some(kind)) => format!("no `{kind}` is answered any more"),
+        Kind::LostRequests => "it loses requests".to_owned(),
         Kind::UnansweredLoad(load) => {
             format!("the load `{load}` gets no accepted response once the faults have ended")
         }

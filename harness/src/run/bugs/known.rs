@@ -38,6 +38,12 @@ pub(crate) fn line_to_set_aside(finding: &Finding, scenario: &Scenario) -> Optio
     can_be_known(finding).then(|| known_line(&signature().to_string(), "TODO: say why"))
 }
 
+/// Why a failure that has no such line cannot be set aside, if the user can change that.
+pub(crate) fn why_not_known(finding: &Finding) -> Option<&'static str> {
+    is_silent(&finding.kind)
+        .then_some("to set this failure aside with `known`, let the command print what is wrong")
+}
+
 /// If the run has met known bugs, notes them, and moves its new failures to the front.
 pub(in crate::run) fn sort_out(report: &mut RunReport, behaviours: &Behaviours) {
     let scenario = &*report.scenario;
@@ -147,7 +153,7 @@ impl Run<'_> {
 }
 
 const fn is_about_answered(finding: &Finding) -> bool {
-    matches!(finding.kind, Kind::TooFewAnswers(_))
+    matches!(finding.kind, Kind::TooFewAnswers(_) | Kind::FewAnswers | Kind::Hang | Kind::NoRecovery(_))
 }
 
 /// The time of a failure. Within a millisecond, an effect may be recorded before its cause.

@@ -16,6 +16,6 @@ mod place;
 mod signature;
 mod wording;
 
-pub(crate) use known::line_to_set_aside;
 pub(super) use known::sort_out;
+pub(crate) use known::{line_to_set_aside, why_not_known};
 pub(crate) use signature::Signature;

@@ -6,7 +6,7 @@ use std::path::Path;
 use parking_lot::Mutex;
 use regatta_scenario::read_text;
 
-use super::wording::{announces_key, without_data};
+use super::wording::without_data;
 
 /// The characters of a line that its name quotes.
 const QUOTED_MAX: usize = 60;
@@ -45,17 +45,22 @@ impl Place {
         Self { name: portable(place), statement: String::new() }
     }
 
-    /// Whether the message begins with a literal of this code, rather than with an error that the code passes on.
+    /// Whether the message has words of this code, rather than only an error that the code passes on.
     pub(super) fn spells_out(&self, message: &str) -> bool {
         let word = message.split(|char: char| !char.is_alphabetic()).next().unwrap_or_default();
-        !word.is_empty() && self.statement.contains(&format!("\"{word}"))
+        let begins_with_literal = !word.is_empty() && self.statement.contains(&format!("\"{word}"));
+        // As in `panic!("{key} is lost")`.
+        let rest =
+            self.statement.split_once("\"{").and_then(|(_, rest)| rest.split('"').next()?.rsplit('}').next());
+        begins_with_literal
+            || self.fills_in_data() && rest.is_some_and(|rest| rest.contains(char::is_alphabetic))
     }
 
-    /// Whether the message `label: value` comes from code such as `panic!("missing key: {key}")`, which passes on no error.
-    pub(super) fn fills_in_key(&self, label: &str, value: &str) -> bool {
-        let Some((_, arguments)) = self.statement.split_once(": {") else { return false };
-        let mut names = arguments.split(|char: char| !char.is_alphanumeric());
-        announces_key(label) && !value.contains(' ') && !names.any(|name| NAMES_OF_ERRORS.contains(&name))
+    /// Whether it is a macro such as `panic!("missing key: {key}")`, none of whose values is named like an error.
+    pub(super) fn fills_in_data(&self) -> bool {
+        let Some((start, values)) = self.statement.split_once('{') else { return false };
+        let mut names = values.split(|char: char| !char.is_alphanumeric());
+        !start.contains(".expect(") && !names.any(|name| NAMES_OF_ERRORS.contains(&name))
     }
 
     fn within(file: &str, source: &str, number: usize) -> Option<Self> {
@@ -127,6 +132,17 @@ mod tests {
             assert_eq!(name(&edited, line + 3).as_deref(), Some(expected));
         }
         assert_eq!([0, 8, 99].map(|line| name(SOURCE, line)), [None, None, None]);
+    }
+
+    #[test]
+    fn a_panic_with_words_of_its_own_is_one_bug_unless_it_passes_an_error_on() {
+        let place = |code| Place::within("src/log.rs", code, 1).expect("it has that line");
+        assert!(place(r#"panic!("{word} is lost");"#).spells_out("pear is lost"));
+        assert!(place(r#"assert!(found, "lost: {}", word);"#).fills_in_data());
+
+        assert!(!place(r#"panic!("{outcome}");"#).spells_out("torn record"));
+        assert!(!place(r#"panic!("{error} at the start");"#).spells_out("torn at the start"));
+        assert!(!place(r#"a.expect(&format!("lost {word}"));"#).fills_in_data());
     }
 
     #[test]

@@ -13,7 +13,7 @@ use regatta_text::name_text;
 use super::frozen;
 use super::place::Place;
 use super::wording::{
-    first_words, last_line, last_words, thrown_in, with_causes, without_data, without_names,
+    complaint, first_words, last_line, last_words, thrown_in, with_causes, without_data, without_names,
 };
 
 /// A failure without what differs between the runs that have it. It is one printable line.
@@ -35,8 +35,19 @@ impl Signature {
     pub(super) fn keys(finding: &Finding, secrets: &Secrets) -> Vec<String> {
         let locators: [fn(&str) -> Place; 2] = [Place::in_source, Place::numbered];
         let mut keys = locators.map(|locate| Self::with(finding, locate, secrets).0).to_vec();
-        if let Kind::Panic(Panic { place: Some(place), .. }) = &finding.kind {
-            keys.extend(locators.map(|locate| name_text(format!("panic in {}", locate(place).name))));
+        if let Kind::Panic(Panic { place: Some(place), message, .. }) = &finding.kind {
+            // A key may name one message of a place, the value in it, or only the place.
+            let message = with_causes(message);
+            let value = message.split_once(": ").map_or(&*message, |(_, value)| value);
+            for end in [
+                format!(": {}", printed(&message, secrets)),
+                format!(": {}", printed(value, secrets)),
+                String::new(),
+            ] {
+                keys.extend(
+                    locators.map(|locate| name_text(format!("panic in {}{end}", locate(place).name))),
+                );
+            }
         }
         if let Some(exit) = Exit::of(&finding.kind) {
             keys.push(name_text(format!("{}: {}", exit.head(secrets), exit.reason(secrets))));
@@ -73,9 +84,7 @@ impl fmt::Display for Signature {
 /// Whether a program has ended, or an audit has failed, without printing why.
 pub(super) fn is_silent(kind: &Kind) -> bool {
     match kind {
-        Kind::Command { output, .. } => {
-            lines(output).pop().is_none_or(|line| !line.contains(char::is_alphabetic))
-        }
+        Kind::Command { output, .. } => complaint(output).is_none(),
         _ => Exit::of(kind).is_some_and(|exit| last_words(&exit.status, &exit.output).is_empty()),
     }
 }
@@ -112,7 +121,7 @@ fn of_panic(panic: &Panic, locate: fn(&str) -> Place, secrets: &Secrets) -> (Str
     };
 
     // One `panic!` is one bug, whatever it fills in. But one `expect` can pass on different errors, after a colon.
-    let parts = message.split_once(": ").filter(|(label, value)| !place.fills_in_key(label, value));
+    let parts = message.split_once(": ").filter(|(_, value)| value.contains(' ') || !place.fills_in_data());
     let error = parts.map_or("", |(_, error)| error);
     let is_fixed = place.spells_out(&message) || message.starts_with("called `");
     (format!("panic in {}", place.name), printed(if is_fixed { error } else { &message }, secrets))
@@ -131,7 +140,7 @@ fn of_check(finding: &Finding, secrets: &Secrets) -> String {
 
     match (&finding.kind, &finding.subject) {
         (Kind::Violation(details), _) => gist(details),
-        (Kind::Command { output, .. }, _) => match lines(output).pop() {
+        (Kind::Command { output, .. }, _) => match complaint(output).as_deref() {
             // A silent command has only its status, and a line such as `[audit] gap` has no first words.
             None => without_data(&hidden(&sentence)),
             Some(line) if first_words(line).is_empty() => printed(line, secrets),

@@ -16,6 +16,11 @@ const HEX_WORDS: [&str; 8] = ["add", "added", "bad", "be", "db", "dead", "fd", "
 const BEFORE_KEYS: [&str; 3] = ["id", "key", "name"];
 /// What is quoted after these words is a part of the service, and says which error it is.
 const BEFORE_PARTS: [&str; 7] = ["a", "an", "called", "column", "field", "file", "table"];
+/// The words with which scripts and test runners only sum up.
+const OF_A_VERDICT: [&str; 16] = [
+    "audit", "check", "error", "errors", "fail", "failed", "failure", "failures", "in", "not", "ok",
+    "passed", "ran", "s", "test", "tests",
+];
 /// How the crate `tempfile` begins a name, and how many random characters follow.
 const TEMPORARY: (&str, usize) = (".tmp", 6);
 
@@ -59,7 +64,7 @@ pub(super) fn with_causes(message: &str) -> String {
 }
 
 /// Whether a text ends with a word such as `key` or `user_id`.
-pub(super) fn announces_key(text: &str) -> bool {
+fn announces_key(text: &str) -> bool {
     BEFORE_KEYS.contains(&&*last_word(text))
 }
 
@@ -70,6 +75,27 @@ pub(super) fn first_words(details: &str) -> String {
     let words = sentence.split_whitespace().map(|word| word.trim_end_matches([',', ':', ';', '.']));
     let words = words.filter(|word| word.chars().all(char::is_alphabetic) && !word.is_empty());
     words.take(WORDS_OF_CHECKER).collect::<Vec<_>>().join(" ")
+}
+
+/// The last line of an audit that says what is wrong, without the counts that are 0. All failures of an audit share a line such as
+/// `FAILED`, and `lost=3 twice=0` is another failure than `lost=0 twice=3`.
+pub(super) fn complaint(output: &str) -> Option<String> {
+    let is_verdict = |word: &str| word.is_empty() || OF_A_VERDICT.contains(&&*word.to_lowercase());
+    let mut lines = output.lines().rev().map(without_zero_counts);
+    lines.find(|line| !line.split(|char: char| !char.is_alphabetic()).all(is_verdict))
+}
+
+fn without_zero_counts(line: &str) -> String {
+    let mut kept: Vec<&str> = Vec::new();
+    for word in line.split_whitespace() {
+        let bare = word.trim_end_matches([',', ';']);
+        if bare == "0" && kept.last().is_some_and(|name| name.ends_with(':')) {
+            kept.pop();
+        } else if !bare.ends_with("=0") {
+            kept.push(word);
+        }
+    }
+    kept.join(" ")
 }
 
 /// A text without what stands between backticks.
@@ -188,6 +214,22 @@ mod tests {
             assert_ne!(without_data(one), without_data(other));
         }
         assert_ne!(first_words("the order 7 is lost"), first_words("the order 7 is charged twice"));
+    }
+
+    #[test]
+    fn the_complaint_of_an_audit_is_neither_its_verdict_nor_a_count_of_nothing() {
+        for (output, expected) in [
+            ("no receipt\nFAILED", Some("no receipt")),
+            (
+                "AssertionError: lost\n---\nRan 2 tests in 0.1s\n\nFAILED (failures=1)",
+                Some("AssertionError: lost"),
+            ),
+            ("lost=3 twice=0", Some("lost=3")),
+            ("lost: 0, twice: 3", Some("twice: 3")),
+            ("1 failed, 2 passed in 0.1s", None),
+        ] {
+            assert_eq!(complaint(output).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -220,7 +220,7 @@ impl Strike {
         Ok(())
     }
 
-    /// Other faults can make any command fail, so a failure is a warning. The verdict asks whether it has ever succeeded.
+    /// Other faults can make any command fail, so a failure is only noted. The verdict asks whether it has ever succeeded.
     fn report_to_nemesis(&self, fault: &Fault, failure: Failure) {
         let session = &self.injector.session;
         match failure {
@@ -230,7 +230,7 @@ impl Strike {
             }
             Failure::Command(NoAnswer::Failed(why)) => {
                 let text = format!("the {} has failed, and may have had an effect: {why}", self.subject());
-                session.warn(RemarkKind::FailedFault { name: self.fault.name.clone(), why }.saying(text));
+                session.note(RemarkKind::FailedFault { name: self.fault.name.clone(), why }.saying(text));
             }
         }
     }
@@ -294,7 +294,7 @@ impl Strike {
         let why = failure.of_step().message;
         if self.in_doubt.as_deref() == Some(node) {
             return session
-                .warn(format!("the `undo` of the {} has failed, as its command had: {why}", self.subject()));
+                .note(format!("the `undo` of the {} has failed, as its command had: {why}", self.subject()));
         }
 
         let mut others =

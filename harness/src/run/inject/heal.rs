@@ -75,7 +75,7 @@ impl FaultInjector {
         if let Some((other_key, other)) = self.latest_with_same_end(fault, node) {
             return if other_key < key { self.return_to(node, other).await } else { Ok(()) };
         }
-        self.warn_if_still_connected(key, fault, node);
+        self.check_disconnected(key, fault, node);
         self.undo_at(node, fault).await?;
 
         // Another may have struck while this waited for its turn at the node, and is undone now. Disks take no turns.

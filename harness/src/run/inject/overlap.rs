@@ -39,7 +39,7 @@ impl FaultInjector {
     /// The step `rotate`.
     pub(crate) async fn rotate_in_step(&self, node: &str) -> Result<(), NodeError> {
         self.session.faults.by_steps.lock().revoked.remove(node);
-        self.warn_if_faults_leave_connected(node);
+        self.check_active_faults_of(node);
         self.release(node, |fault| matches!(fault, NodeFault::Expire | NodeFault::Revoke));
         self.session.cluster.rotate(node).await?;
         self.repeat_dials();

@@ -26,6 +26,7 @@ use tokio::time::{sleep, timeout};
 use super::live::LastFrame;
 use super::snapshot;
 use super::waits::{Waits, ask_labels};
+use crate::run::session::Gap;
 use crate::run::session::Session;
 
 /// How often the cluster is observed in virtual time if nothing notifies of a change.
@@ -327,6 +328,7 @@ impl Monitor {
         self.observe();
         let holds = async {
             let mut since = None;
+            let mut was_false = false;
             loop {
                 let observation = latest.borrow_and_update().clone();
                 let holds = match condition.evaluate(&observation) {
@@ -336,15 +338,19 @@ impl Monitor {
                 if holds {
                     let now = self.session.points.now();
                     if now - *since.get_or_insert(now) >= hold.unwrap_or_default() {
-                        if let Some(why) = uncounted(|| condition.vacuity(&observation)) {
-                            let step = self.session.results.lock().step_starts.len();
-                            self.session
-                                .warn(format!("step {step} (`await`) may have tested nothing: {why}"));
+                        // A condition that was false has shown that it can be, and a constant one only lets time pass.
+                        if !was_false
+                            && !condition.is_constant()
+                            && let Some(why) = uncounted(|| condition.vacuity(&observation))
+                        {
+                            let why = format!("it could not have waited: {why}");
+                            self.session.lack(Gap::no_evidence(self.session.current_step(), why));
                         }
                         return Ok(());
                     }
                 } else {
                     since = None;
+                    was_false = true;
                 }
                 if latest.changed().await.is_err() {
                     return Ok(());

@@ -9,7 +9,7 @@ use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::run::verdict::{failed_service, is_judged, time_to_recover};
+use crate::run::verdict::{awaits_recovery, failed_service, is_judged, time_to_recover};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
 /// timeout.
@@ -29,6 +29,7 @@ impl ScenarioRunner {
         if let Err(error) = self.injector.heal_all().await {
             return session.find(Finding::new(Outcome::Internal, Subject::Calm, error.message));
         }
+        session.results.lock().calm_begun = Some(session.points.now());
         // Without the `undo` of a fault, the service need not recover.
         if session.has_findings() {
             return;
@@ -51,10 +52,13 @@ impl ScenarioRunner {
             self.end_state_has_held(session.scenario.settled_for.unwrap_or(SETTLED_FOR)).await;
             self.restarted_programs_stay_up().await;
             self.clients_that_ask_are_answered(begun_ns).await;
+            while awaits_recovery(session) {
+                sleep(LOOK_FOR_ANSWERS_EVERY).await;
+            }
         };
         // What does not hold then is a finding of its expectation.
         let _late = timeout(within, settles).await;
-        // A short `calm` must not hide a program that never comes back. If this is late too, the verdict warns.
+        // A short `calm` must not hide a program that never comes back. If this is late too, the run is invalid.
         let _late = timeout(LOOP_SHOWS_WITHIN, self.restarted_programs_stay_up()).await;
     }
 

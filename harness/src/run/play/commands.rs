@@ -10,8 +10,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::runner::ScenarioRunner;
-use super::shutdown::warn_of_unclean_stops;
-use crate::run::session::StepError;
+use crate::run::session::{Gap, Part, StepError};
 use crate::run::verdict::{collect_history, command};
 
 /// How long a client may take to end before the commands run. That is the default of the step `stop`.
@@ -42,12 +41,10 @@ impl ScenarioRunner {
                 _ => None,
             });
         let commands: Vec<_> = commands.collect();
-        if commands.is_empty() {
-            return;
-        }
+        let Some((first, ..)) = commands.first() else { return };
 
         session.results.lock().clients_stopped = Some(session.points.now());
-        self.end_clients().await;
+        self.end_clients(Part::Expectation(*first)).await;
         for (index, id, run, within) in commands {
             let result = self.run_expected(index, run, within).await;
             session.results.lock().commands.insert(id.clone(), result);
@@ -55,7 +52,7 @@ impl ScenarioRunner {
     }
 
     /// The state that a command examines must not change under it, and must agree with the history.
-    async fn end_clients(&self) {
+    async fn end_clients(&self, audit: Part) {
         let within = CLIENTS_END_WITHIN * self.session.cluster.context().settings.time_factor;
         let ended = self.unpaused_nodes().map(async |node| {
             if timeout(within, node.ask::<()>(NodeCommand::EndClients)).await.is_err() {
@@ -64,12 +61,13 @@ impl ScenarioRunner {
                     node.name,
                     within.as_secs()
                 );
-                self.session
-                    .warn(format!("{late}, so the expectations with `run` may have met its operations"));
+                let why = format!(
+                    "{late}, so the command may have met its operations; let the client end at that signal"
+                );
+                self.session.lack(Gap::no_evidence(audit.clone(), why));
             }
         });
         join_all(ended).await;
-        warn_of_unclean_stops(&self.session);
     }
 
     async fn run_expected(&self, index: usize, run: &RunCommand, within: Duration) -> Result<(), Finding> {
@@ -86,7 +84,7 @@ impl ScenarioRunner {
             })?;
         }
 
-        command::warn_of_nodes_down(&self.session, index, &run.on);
+        command::judge_nodes_down(&self.session, index, &run.on);
         let of = CommandOf::Expectation(index);
         for node in self.session.targets(&run.on).map_err(not_run)? {
             let request = NodeCommand::RunExpected { expectation: index, within };
@@ -94,7 +92,7 @@ impl ScenarioRunner {
                 self.session.run_on(&node, of, request, within).await.map_err(not_run)?;
             let errors =
                 answer.map_err(|why| command::failed(&self.session, &node, &of.file_name(&node), why))?;
-            command::warn_of_errors(&self.session, index, &errors);
+            command::judge_errors(&self.session, index, &errors);
         }
         Ok(())
     }

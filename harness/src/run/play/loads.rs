@@ -9,8 +9,7 @@ use futures_util::future::join_all;
 use regatta::Pid;
 use regatta_node::history::EventKind;
 use regatta_node::load::{LoadReply, merge_nodes};
-use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle, conditions};
-use regatta_scenario::condition::Condition;
+use regatta_node::world::{Cause, NodeCommand, NodeError, NodeHandle};
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Figures, Finding, Outcome};
 use regatta_scenario::model::{Load, LoadModel, Point, Tolerance};
@@ -23,7 +22,7 @@ use super::runner::{ScenarioRunner, Stage};
 use super::totals;
 use super::turns::take_turn;
 use super::usage::Meter;
-use crate::run::session::StepError;
+use crate::run::session::{Gap, Part, StepError};
 
 impl ScenarioRunner {
     /// Runs loads at the same time, and waits for all.
@@ -57,20 +56,13 @@ impl ScenarioRunner {
         session.loads_running.fetch_sub(1, Relaxed);
         match measured {
             Ok(figures) => {
-                if let Some(loss) = figures.loss().filter(|_| !counts_loss(&session.scenario)) {
-                    session.note(format!(
-                        "load `{}` has lost {loss}, and no condition reads its `errors`; `errors == 0` fails such a run",
-                        name_text(&load.id)
-                    ));
-                }
                 if matches!(load.model, LoadModel::Flood) && figures.replies > figures.requests {
-                    session.warn(format!(
-                        "load `{}` has sent {} messages and counted {}, so its rate is too high and a loss could be hidden; \
+                    let why = format!(
+                        "it has sent {} messages and counted {}, so its rate is too high and a loss could be hidden; \
                          give each flood a separate receiver",
-                        name_text(&load.id),
-                        figures.requests,
-                        figures.replies
-                    ));
+                        figures.requests, figures.replies
+                    );
+                    session.lack(Gap::no_evidence(Part::Load(index), why));
                 }
                 for (kind, count) in figures.breakdown.hindrances.by_count() {
                     session.note(format!("load `{}`: {count} × {kind}", name_text(&load.id)));
@@ -105,7 +97,7 @@ impl ScenarioRunner {
                 to.push(self.look_up(from, address).await?);
             }
             if let (LoadModel::Flood, Some(receiver)) = (&load.model, to.first()) {
-                self.collect_tally(load, *receiver).await;
+                self.collect_tally(index, *receiver).await;
             }
             let label =
                 to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
@@ -115,7 +107,7 @@ impl ScenarioRunner {
         let measured = self.measure_slices(load, &senders).await;
         // A load without figures may still have had effects, and wrong bodies.
         let nodes: Vec<NodeHandle> = senders.into_iter().map(|(node, _)| node).collect();
-        let wrong_bodies = totals::collect(&self.session, load, &nodes).await;
+        let wrong_bodies = totals::collect(&self.session, index, &nodes).await;
 
         let mut figures = measured?;
         figures.named.extend(figures.breakdown.requests.figures());
@@ -125,7 +117,7 @@ impl ScenarioRunner {
 
     /// Waits for the receiver's current count, from which a flood begins. A node in another OS process reports it with a
     /// delay, so the flood would count earlier messages as its own.
-    async fn collect_tally(&self, load: &Load, receiver: Pid) {
+    async fn collect_tally(&self, load: usize, receiver: Pid) {
         if matches!(self.session.world, World::Sim | World::Inproc) {
             return;
         }
@@ -135,12 +127,12 @@ impl ScenarioRunner {
 
         // A node reports before it replies.
         if timeout(TALLY_WITHIN, node.ask::<bool>(NodeCommand::IsIdle)).await.is_err() {
-            self.session.warn(format!(
-                "load `{}` may count earlier messages too, because `{}` has not reported its receiver's count within {} s",
-                name_text(&load.id),
+            let why = format!(
+                "it may count earlier messages too, because `{}` has not reported its receiver's count within {} s",
                 node.name,
                 TALLY_WITHIN.as_secs()
-            ));
+            );
+            self.session.lack(Gap::no_evidence(Part::Load(load), why));
         }
     }
 
@@ -195,11 +187,6 @@ fn remove_unmeasured(figures: &mut Figures, scenario: &Scenario, load: &Load, wo
     if load.round.requests().is_some() && figures.datagrams_per_message.is_none_or(|count| count == 0.0) {
         figures.remove("datagrams_per_message");
     }
-}
-
-/// Whether a condition of the scenario says how much loss it accepts.
-fn counts_loss(scenario: &Scenario) -> bool {
-    conditions(scenario).flat_map(Condition::words).any(|word| word == "errors")
 }
 
 /// A node replies within milliseconds, unless a process blocks its thread or a pause has just begun.

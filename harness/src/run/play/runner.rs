@@ -105,6 +105,7 @@ impl ScenarioRunner {
             }
             played = self.stops.limit(within, self.play_steps()) => played,
         };
+        results.lock().steps_ended.get_or_insert(self.session.points.now());
         self.injector.over.send_replace(true);
         let lifted = timeout(STOP_WITHIN, async {
             for nemesis in nemeses {
@@ -129,7 +130,7 @@ impl ScenarioRunner {
             }
         }
         self.recover().await;
-        self.injector.warn_at_end_of_run();
+        self.injector.check_at_end_of_run();
         self.stops.close(&self.monitor).await;
         observing.abort();
         let until = self.session.points.now();
@@ -180,8 +181,7 @@ impl ScenarioRunner {
         report.timeline = timeline(scenario, &self.session.shared.recorder.select(&timeline::is_shown));
         let mut results = results.lock();
         report.findings = std::mem::take(&mut results.findings);
-        report.warnings = results.take_warnings();
-        report.notes = std::mem::take(&mut results.notes);
+        report.notes = results.take_notes();
         report.accepted = std::mem::take(&mut results.accepted);
         let figures = scenario.loads.iter().filter_map(|load| results.loads.remove_entry(&load.id));
         report.figures = figures.collect();
@@ -350,6 +350,7 @@ impl ScenarioRunner {
                 return;
             }
         }
+        self.session.results.lock().steps_ended = Some(points.now());
         for load in loads {
             if load.join().await.is_none() {
                 self.session.find(Finding::new(

@@ -5,8 +5,7 @@
 use std::time::Duration;
 
 use regatta_node::behaviour::{ShutdownState, StopSignal};
-use regatta_node::history::EventKind;
-use regatta_node::world::{NodeCommand, NodeHandle, UNCLEAN_STOP};
+use regatta_node::world::{NodeCommand, NodeHandle};
 use regatta_scenario::document::finding::Kind;
 use regatta_scenario::model::Action;
 use regatta_text::name_text;
@@ -60,7 +59,6 @@ pub(super) async fn shut_down_services(
 
     let told = awaited(&state, by_signal).len();
     let waited = timeout(within, tell_and_wait(&node, by_signal, &mut state)).await;
-    warn_of_unclean_stops(session);
     if waited.is_ok() {
         if node.control.last_words().is_some_and(|ended| ended.status.success()) {
             let lost = "so its last records and checks may be lost; return from the entry function instead";
@@ -80,20 +78,6 @@ pub(super) async fn shut_down_services(
     }
     let message = format!("the shutdown hangs: {problem}\nlet it end sooner, or raise `within`");
     Err(StepError::of_kind(Kind::HangingShutdown { node: name.to_owned(), left, by_signal }, message))
-}
-
-/// Puts each shutdown of a program into the report whose status looks like an error.
-pub(super) fn warn_of_unclean_stops(session: &Session) {
-    if session.scenario.programs().next().is_none() {
-        return;
-    }
-    let is_unclean =
-        |kind: &EventKind| matches!(kind, EventKind::Recorded { kind, .. } if kind == UNCLEAN_STOP);
-    for event in session.shared.recorder.select(&|event| is_unclean(&event.kind)) {
-        if let EventKind::Recorded { node, value, .. } = event.kind {
-            session.warn(format!("on `{node}`, {}", value.as_str().unwrap_or_default()));
-        }
-    }
 }
 
 async fn first_state(session: &Session, name: &str) -> Option<(NodeHandle, ShutdownState)> {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::runner::ScenarioRunner;
 use super::steps::{Done, compare};
-use crate::run::session::StepError;
+use crate::run::session::{Gap, StepError};
 
 impl ScenarioRunner {
     pub(super) async fn send(
@@ -88,7 +88,13 @@ impl ScenarioRunner {
         }
         tracing::info!(%error, "an `act` step did nothing");
         let process = name_text(process);
-        self.session.note(format!("an `act` step did nothing, because process `{process}` did not run"));
+        let why = format!("an `act` step did nothing, because process `{process}` did not run");
+        // Under a nemesis, that is a matter of chance.
+        if self.session.scenario.nemeses.is_empty() {
+            self.session.lack(Gap::no_evidence(self.session.current_step(), why));
+        } else {
+            self.session.note(why);
+        }
         Ok(())
     }
 

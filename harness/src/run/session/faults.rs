@@ -241,12 +241,6 @@ impl FaultLog {
         self.faults.lock().misses.entry(name).or_insert((0, why)).0 += 1;
     }
 
-    /// A fault that has started has not had its effect.
-    pub(crate) fn miss_of(&self, key: Key, why: String) {
-        let fault = self.faults.lock().all[&key].fault.clone();
-        self.miss(&fault, why);
-    }
-
     /// By the name of the fault: how many strikes have missed, and why the first did.
     pub(crate) fn misses(&self) -> BTreeMap<String, (u64, String)> {
         self.faults.lock().misses.clone()

@@ -3,6 +3,7 @@
 pub(super) mod command;
 mod error;
 mod faults;
+mod gap;
 mod moment;
 mod options;
 mod output;
@@ -12,6 +13,7 @@ mod step;
 
 pub(crate) use error::StepError;
 pub(crate) use faults::{FaultOrigin, FaultRecord};
+pub(crate) use gap::{Gap, Part};
 pub(crate) use moment::Moment;
 pub(crate) use moment::{condition_ids, explained};
 pub(crate) use options::Breakpoint;

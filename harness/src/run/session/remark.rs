@@ -1,8 +1,8 @@
-//! A note or a warning of a run. Code decides by its kind, and the text is only for the reader.
+//! A note of a run. Code decides by its kind, and the text is only for the reader.
 
 use serde::{Deserialize, Serialize};
 
-/// A note or a warning.
+/// Part of the evidence of a run that passes, or a likely cause of a failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Remark {
     pub(crate) kind: RemarkKind,
@@ -14,18 +14,16 @@ pub(crate) struct Remark {
 pub(crate) enum RemarkKind {
     /// A step has failed, and the file tolerates that.
     ToleratedStep,
-    /// An expectation was not judged, because a step has failed.
+    /// An expectation was not judged, and the file tolerates that.
     SkippedCheck,
     /// Some strikes of a fault have found nothing to strike.
     MissedAim,
     /// The command of the fault with this name has failed.
     FailedFault { name: String, why: String },
-    /// One kind of operation only fails after the faults.
-    HalfRecovered,
+    /// Something else was not tested, which only the file's `tolerate` with this word allows.
+    Untested(String),
     /// A program was restarted.
     Restarted,
-    /// A program may crash in a loop.
-    MayLoop,
     /// Power cuts have lost nothing in real files.
     NotCut,
     /// Anything else.
@@ -33,6 +31,11 @@ pub(crate) enum RemarkKind {
 }
 
 impl RemarkKind {
+    /// Random faults do this to any service: steps fail, and strikes find no node.
+    pub(crate) const fn is_usual_under_faults(&self) -> bool {
+        matches!(self, Self::ToleratedStep | Self::SkippedCheck | Self::MissedAim)
+    }
+
     pub(crate) const fn saying(self, text: String) -> Remark {
         Remark { kind: self, text }
     }

@@ -21,13 +21,14 @@ use regatta_text::name_text;
 
 use super::error::StepError;
 use super::faults::FaultLog;
+use super::gap::{Gap, Part};
 use super::options::RunOptions;
 use super::remark::Remark;
 use super::step::StepState;
 use crate::world::Cluster;
 
-/// More warnings would hide the verdict. The others are counted.
-const WARNINGS_MAX: usize = 20;
+/// More notes would hide the verdict. The others are counted.
+const NOTES_MAX: usize = 40;
 
 /// One run.
 pub(crate) struct Session {
@@ -51,14 +52,18 @@ pub(crate) struct Session {
 pub(crate) struct Results {
     pub(crate) steps: Vec<StepState>,
     /// What limits the worth of a run that passes.
-    pub(crate) notes: Vec<Remark>,
-    /// What the file asks for and the run has not tested.
-    warnings: Vec<Remark>,
-    warnings_left_out: u64,
+    notes: Vec<Remark>,
+    notes_left_out: u64,
+    /// What the file asks for and the run has not tested, as far as that has shown before the verdict.
+    pub(crate) gaps: Vec<Gap>,
     /// For each kill by a step or a fault: when it was complete, and the node.
     pub(crate) killed: Vec<(Duration, String)>,
     /// When each step started, as far as the run has come.
     pub(crate) step_starts: Vec<Duration>,
+    /// When the last step ended.
+    pub(crate) steps_ended: Option<Duration>,
+    /// When the calm phase had ended all faults.
+    pub(crate) calm_begun: Option<Duration>,
     /// The figures of loads that have ended, by id.
     pub(crate) loads: BTreeMap<String, Figures>,
     /// The counts of all their named requests, by the id of the load.
@@ -77,11 +82,11 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn take_warnings(&mut self) -> Vec<Remark> {
-        if self.warnings_left_out > 0 {
-            self.warnings.push(format!("and {} more", std::mem::take(&mut self.warnings_left_out)).into());
+    pub(crate) fn take_notes(&mut self) -> Vec<Remark> {
+        if self.notes_left_out > 0 {
+            self.notes.push(format!("and {} more", std::mem::take(&mut self.notes_left_out)).into());
         }
-        std::mem::take(&mut self.warnings)
+        std::mem::take(&mut self.notes)
     }
 }
 
@@ -143,24 +148,25 @@ impl Session {
     /// Adds a limit on the worth of a run that passes, unless the run has that note already.
     pub(crate) fn note(&self, note: impl Into<Remark>) {
         let note = note.into();
-        let notes = &mut self.results.lock().notes;
-        if !notes.contains(&note) {
-            notes.push(note);
+        let mut results = self.results.lock();
+        if results.notes.contains(&note) {
+            return;
+        }
+        if results.notes.len() < NOTES_MAX {
+            results.notes.push(note);
+        } else {
+            results.notes_left_out += 1;
         }
     }
 
-    /// Adds something that the file asks for and the run has not tested, unless the run has that warning already.
-    pub(crate) fn warn(&self, warning: impl Into<Remark>) {
-        let warning = warning.into();
-        let mut results = self.results.lock();
-        if results.warnings.contains(&warning) {
-            return;
-        }
-        if results.warnings.len() < WARNINGS_MAX {
-            results.warnings.push(warning);
-        } else {
-            results.warnings_left_out += 1;
-        }
+    /// Adds something that the file asks for and the run has not tested.
+    pub(crate) fn lack(&self, gap: Gap) {
+        self.results.lock().gaps.push(gap);
+    }
+
+    /// The step that runs now.
+    pub(crate) fn current_step(&self) -> Part {
+        Part::Step(self.results.lock().step_starts.len().saturating_sub(1))
     }
 
     pub(crate) fn has_findings(&self) -> bool {

@@ -65,12 +65,13 @@ fn a_process_spawned_on_its_askers_node_is_named_linked_and_watched() {
 }
 
 #[test]
-fn an_act_fails_if_the_mailbox_refuses_it_and_not_if_the_process_has_ended() {
+fn an_act_fails_if_the_mailbox_refuses_it_and_is_invalid_if_the_process_has_ended() {
     let small = "[[process]]\non = \"n1\"\nbehaviour = \"sink\"\nlabel = \"s\"\nmailbox = { messages = 1 }\n";
     let act = "act = \"s\"";
 
     fails(&["pause = { process = \"s\" }", act, act], small, "process `s` did not get the request");
-    passes(&["kill = { process = \"s\" }", "sleep = \"10ms\"", act], small);
+    let late = run_steps(&["kill = { process = \"s\" }", "sleep = \"10ms\"", act], small);
+    assert_eq!(late.outcome, Outcome::Invalid, "{:#?}", late.findings);
 }
 
 #[test]
@@ -413,7 +414,7 @@ fn a_fault_that_did_nothing_makes_the_run_invalid() {
     let steps = [UP, "fault = { id = \"cut\", mtu = 9000 }", SEND, "heal = \"all\""];
     let report = run_steps(&steps, "");
     assert_eq!(report.outcome, Outcome::Invalid, "{:#?}", report.findings);
-    assert!(report.findings[0].message.contains("`cut` did nothing"), "{:#?}", report.findings);
+    assert!(report.findings[0].message.contains("`cut` of step 2 did nothing"), "{:#?}", report.findings);
 }
 
 #[test]
@@ -472,7 +473,7 @@ where
     let text = format!(
         "{TWO}[[process]]\non = \"n2\"\nbehaviour = \"own\"\nlabel = \"k\"\n[[step]]\nid = \"up\"\n{UP}\n\
          [[load]]\nid = \"l\"\nafter = \"up\"\nfrom = \"n1\"\nto = \"k\"\nmodel = \"closed\"\nin_flight = [2]\n\
-         messages = {messages}\n[[step]]\nawait = \"loads.l.done\"\nwithin = \"60s\"\n"
+         messages = {messages}\ntolerate = [\"lost-requests\"]\n[[step]]\nawait = \"loads.l.done\"\nwithin = \"60s\"\n"
     );
     let mut cells =
         load_str("x.toml", &text, &behaviours.vocabulary()).unwrap_or_else(|problems| panic!("{problems}"));
@@ -530,8 +531,9 @@ fn a_strike_on_a_node_that_is_held_still_misses_and_is_over() {
         let strikes = format!(
             "{{ at = \"50ms\", pause = \"n2\", hold = \"300ms\" }}, {{ at = \"100ms\", id = \"f\", {strike} }}"
         );
-        let over =
-            format!("[[expect]]\nid = \"{kind}\"\nfinally = \"!faults.f.active\"\nafter = \"waited\"\n");
+        let over = format!(
+            "tolerate = [\"idle-faults\"]\n[[expect]]\nid = \"{kind}\"\nfinally = \"!faults.f.active\"\nafter = \"waited\"\n"
+        );
         stricken(&strikes, HEAL, &over);
     }
 }
@@ -690,12 +692,17 @@ fn a_run_that_hangs_names_the_processes_that_wait_for_each_other() {
 }
 
 #[test]
-fn a_run_that_passes_reports_abnormal_exits_and_keeps_the_log() {
+fn a_panic_fails_a_run_that_has_no_expectation_and_is_in_its_exits_and_its_log() {
     let report = run_own(
         &["on = \"n2\"\nbehaviour = \"fragile\"\nlabel = \"printer\""],
         &[UP, "send = { from = \"n1\", to = \"printer\" }", "await = \"nodes[1].processes.size() == 0\""],
     );
-    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+    assert_eq!(report.outcome, Outcome::Fail, "{:#?}", report.findings);
+    assert!(
+        report.findings[0].message.contains(r#"`except = ["no paper on n2"]`"#),
+        "{:#?}",
+        report.findings
+    );
     let [exit] = &report.exits[..] else { panic!("{:#?}", report.exits) };
     assert_eq!((exit.process.as_str(), exit.node.as_str()), ("printer", "n2"));
     // The step `send` is done before the message arrives.

@@ -166,11 +166,12 @@ fn a_stall_shows_in_each_request_that_was_due_during_it() {
 }
 
 #[test]
-fn a_refused_request_is_an_error_that_ends_its_sequence_and_is_no_finding() {
+fn a_refused_request_is_lost_and_ends_its_sequence() {
     let (report, _) = run("sheds", OPEN, SHOPPING);
     let load = figures(&report);
 
-    assert_eq!((report.outcome, load.get("wrong_bodies")), (Outcome::Pass, Some(0.0)));
+    assert_eq!((report.outcome, load.get("wrong_bodies")), (Outcome::Fail, Some(0.0)));
+    assert!(report.findings[0].message.contains("although no fault was in force"), "{:#?}", report.findings);
     assert_eq!(load.breakdown.failures.by_count(), [("status 503 (order)", load.errors)]);
     assert_eq!(of_request(&report, "order.errors"), load.errors as f64);
     assert_eq!(of_request(&report, "order.replies"), of_request(&report, "receipt.replies"));
@@ -262,20 +263,14 @@ fn only_a_crash_that_names_the_sending_node_ends_the_load() {
     }
 
     let report = crash("user1");
-    assert!(
-        report.warnings.iter().any(|it| it.text.contains("`user1` has ended during the load")),
-        "{:?}",
-        report.warnings
-    );
+    assert_eq!(report.outcome, Outcome::Invalid);
+    assert!(format!("{:?}", report.findings).contains("`user1`"), "{:?}", report.findings);
 }
 
 #[test]
-fn a_check_that_has_tested_nothing_gets_a_warning() {
-    let warnings = |check: &str| {
-        let (report, _) =
-            run("", &OPEN.replace("user1", "user"), &format!("path = '/login'\ncheck = \"{check}\""));
-        assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
-        report.warnings()
+fn a_check_that_has_tested_nothing_makes_the_run_invalid() {
+    let play = |check: &str| {
+        run("", &OPEN.replace("user1", "user"), &format!("path = '/login'\ncheck = \"{check}\"")).0
     };
     for (check, why) in [
         ("number >= 0", "it reads nothing of the response"),
@@ -283,8 +278,13 @@ fn a_check_that_has_tested_nothing_gets_a_warning() {
         ("!has(body.items) || body.items.size() > 0", "`body.items.size() > 0` was never evaluated"),
         ("[body.token].filter(it, it == '').all(it, it == 'a')", "was empty"),
     ] {
-        let warnings = warnings(check);
-        assert!(matches!(&warnings[..], [only] if only.contains(why)), "{check}: {warnings:?}");
+        let report = play(check);
+        assert_eq!(report.outcome, Outcome::Invalid, "{check}");
+        assert!(
+            matches!(&report.findings[..], [only] if only.message.contains(why)),
+            "{check}: {:?}",
+            report.findings
+        );
     }
-    assert_eq!(warnings("!has(body.token) || body.token.size() > 0"), [""; 0]);
+    assert_eq!(play("!has(body.token) || body.token.size() > 0").outcome, Outcome::Pass);
 }

@@ -9,7 +9,7 @@ use regatta_scenario::model::Action;
 use regatta_text::diagnostic::nearest;
 use regatta_text::name_text;
 
-use crate::run::session::Session;
+use crate::run::session::{Gap, Part, Session};
 
 /// Names each argument for which a process has used its default.
 pub(crate) fn judge_arguments(session: &Session) {
@@ -36,12 +36,12 @@ pub(crate) fn judge_arguments(session: &Session) {
     }
 
     if reads.has_all_keys() {
-        note_misspelt_keys(session, &reads.asked);
+        judge_misspelt_keys(session, &reads.asked);
     }
 }
 
 /// A behaviour can also read `Setup::args` directly. So a key that was not asked for is suspect only if it resembles one that was.
-fn note_misspelt_keys(session: &Session, asked: &BTreeSet<String>) {
+fn judge_misspelt_keys(session: &Session, asked: &BTreeSet<String>) {
     let scenario = &session.scenario;
     let started = scenario.processes.iter().map(|process| (&process.behaviour, &process.args));
     let spawned = scenario.steps.iter().filter_map(|step| match &step.action {
@@ -57,8 +57,8 @@ fn note_misspelt_keys(session: &Session, asked: &BTreeSet<String>) {
             let missing = asked.iter().filter(|asked| !args.contains_key(*asked));
             if let Some(meant) = nearest(key, missing.map(String::as_str)) {
                 let [behaviour, key, meant] = [behaviour, key, meant].map(name_text);
-                session
-                    .note(format!("`{behaviour}` has not asked for `args.{key}`; did you mean `{meant}`?"));
+                let why = format!("`{behaviour}` has not asked for `args.{key}`; did you mean `{meant}`?");
+                session.lack(Gap::no_evidence(Part::File(Subject::Argument), why));
             }
         }
     }

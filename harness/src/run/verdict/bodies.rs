@@ -10,12 +10,11 @@ use regatta_node::world::conditions;
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::finding::{Kind, Subject};
-use regatta_scenario::document::{Finding, Outcome, WRONG_BODIES};
+use regatta_scenario::document::{Finding, WRONG_BODIES};
 use regatta_scenario::model::{HttpRequests, Load, RequestCount};
 use regatta_text::name_text;
 
-use super::grounds::Gap;
-use crate::run::session::Session;
+use crate::run::session::{Gap, Part, Session};
 
 /// The names of a file's checks of bodies, as their findings have them.
 pub(crate) fn body_checks(scenario: &Scenario) -> BTreeSet<String> {
@@ -30,7 +29,7 @@ pub(crate) fn judged_bodies(session: &Session) -> BTreeSet<String> {
     for load in &session.scenario.loads {
         for name in checked_requests(load) {
             let total = results.request_totals.get(&load.id).and_then(|totals| totals.get(name));
-            if total.is_none_or(|total| total.count(RequestCount::Accepted) == 0) {
+            if total.is_none_or(|total| total.count(RequestCount::Accepted) == 0 || total.vacuity.is_some()) {
                 judged.remove(&subject(load, name).to_string());
             }
         }
@@ -41,32 +40,25 @@ pub(crate) fn judged_bodies(session: &Session) -> BTreeSet<String> {
 /// Adds a finding for each request with a wrong body, and returns a gap for each request that has tested nothing.
 pub(super) fn judge(session: &Session) -> Vec<Gap> {
     let mut gaps = Vec::new();
-    for load in &session.scenario.loads {
+    for (index, load) in session.scenario.loads.iter().enumerate() {
         let totals = session.results.lock().request_totals.get(&load.id).cloned();
         for (name, total) in totals.iter().flatten() {
-            if total.count(RequestCount::Accepted) == 0 {
-                gaps.push(unanswered(load, name));
-            } else if let Some(why) = &total.vacuity {
-                let request = shown(load, name);
-                gaps.push(Gap::warning(format!(
-                    "the `check` of `{request}` may have tested nothing: {}",
-                    name_text(why)
-                )));
-            }
+            let request = shown(load, name);
+            let why = if total.count(RequestCount::Accepted) == 0 {
+                let has_check = checked_requests(load).any(|checked| checked == name);
+                let lead = if has_check { "`check` had nothing to judge: " } else { "" };
+                Some(format!("{lead}no request `{request}` is known to have got an accepted status"))
+            } else {
+                let vacuity = total.vacuity.as_ref();
+                vacuity.map(|why| {
+                    format!("the `check` of `{request}` could not have failed: {}", name_text(why))
+                })
+            };
+            gaps.extend(why.map(|why| Gap::no_evidence(Part::Load(index), why)));
             report_wrong_body(session, load, name, total);
         }
     }
     gaps
-}
-
-fn unanswered(load: &Load, name: &str) -> Gap {
-    let why = format!("no request `{}` is known to have got an accepted status", shown(load, name));
-    if checked_requests(load).all(|checked| checked != name) {
-        return Gap::warning(why);
-    }
-    let found =
-        Finding::new(Outcome::Invalid, subject(load, name), format!("`check` had nothing to judge: {why}"));
-    Gap::NoEvidence(Finding { line: Some(load.line), ..found })
 }
 
 fn report_wrong_body(session: &Session, load: &Load, name: &str, total: &RequestTotal) {

@@ -6,26 +6,27 @@ use std::time::Duration;
 
 use regatta_node::history::{
     self, ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_MAX, FinishedRun, History, LINEARIZABLE,
-    Linearizability, NO_PANIC, OPERATIONS_KEPT, Rules, Violation, calm_since_ns,
+    Linearizability, OPERATIONS_KEPT, Rules, Violation, calm_since_ns,
 };
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::evidence::{CheckEvidence, Evidence, Examined, ToleratedStep};
 use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, JEPSEN, Rule, Tolerance};
+use regatta_scenario::model::{Expectation, JEPSEN, NO_PANIC, Rule, Tolerance};
 use regatta_scenario::swarm;
 use regatta_text::name_text;
 
-use super::clients::{Clients, declared};
-use super::grounds::{Checked, Gap, Grounds, failure, no_verdict};
-use super::judge::{KeptHistory, collect_history, collect_panics, is_judged, mention_panic};
+use super::clients::Clients;
+use super::grounds::{Checked, Grounds, failure, no_verdict};
+use super::judge::{KeptHistory, collect_history, collect_panics, is_judged};
 use super::linear::Judged;
 use super::strikes::Strikes;
-use super::{bodies, command, doubts, linear, recovery};
+use super::troubles::Troubles;
+use super::{answers, bodies, command, doubts, implied, linear, lost_requests};
 use crate::run::inject::rule_of;
 use crate::run::observe::Monitor;
-use crate::run::session::{RemarkKind, Session, StepOutcome};
+use crate::run::session::{Gap, Part, RemarkKind, Session, StepOutcome};
 
 /// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
 /// count: the others did not get the time to be met.
@@ -38,39 +39,34 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
 
     let mut results = Vec::new();
     let mut gaps = bodies::judge(session);
-    let mut vacuous = BTreeSet::new();
-    for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
+    for (index, (expectation, mut verdict)) in session.scenario.expectations.iter().zip(verdicts).enumerate()
+    {
         if checks.is_complete {
             verdict.end(expectation, monitor.since(expectation), &last);
         }
         let checked = checks.check(expectation, &verdict);
-        results.push(CheckEvidence { id: expectation.id.clone(), result: checked.result() });
+        let is_implied = expectation.is_implied();
+        results.push(CheckEvidence { id: expectation.id.clone(), result: checked.result(), is_implied });
 
-        let checker = if let Rule::History(name) = &expectation.rule { Some(name.as_str()) } else { None };
-        let about = |found: Finding| Finding {
-            line: Some(expectation.line),
-            ..found.about(Subject::Expectation { id: expectation.id.clone() })
-        };
-        let warning = |kind: RemarkKind, text: &str| {
-            Gap::Warning(kind.saying(format!("expectation `{}` {text}", name_text(&expectation.id))))
-        };
+        let gap = |why: String| Gap::no_evidence(Part::Expectation(index), why);
         match checked {
             Checked::Held(_) => {
-                let doubt = doubts::about(session, expectation, &verdict);
-                gaps.extend(
-                    doubt.map(|why| warning(RemarkKind::Other, &format!("may have tested nothing: {why}"))),
-                );
+                let doubt = doubts::about(session, expectation, &verdict, &last);
+                gaps.extend(doubt.map(|why| gap(format!("it could not have failed: {why}"))));
             }
-            Checked::Objected(found) if checker == Some(NO_PANIC) => {
-                session.results.lock().findings.splice(..0, found.into_iter().map(about));
+            Checked::Objected(found) => {
+                let found = found.into_iter().map(|found| about(expectation, found));
+                let findings = &mut session.results.lock().findings;
+                let at = if expectation.checker() == Some(NO_PANIC) { 0 } else { findings.len() };
+                findings.splice(at..at, found);
             }
-            Checked::Objected(found) => session.results.lock().findings.extend(found.into_iter().map(about)),
-            Checked::Vacuous(why) => {
-                vacuous.extend(checker);
-                gaps.push(Gap::NoEvidence(about(no_verdict(why))));
-            }
+            Checked::Vacuous(why) => gaps.push(gap(why)),
             Checked::AfterFailedStep => {
-                gaps.push(warning(RemarkKind::SkippedCheck, "was not judged, because a step has failed"));
+                let text = format!(
+                    "expectation `{}` was not judged, because a step has failed",
+                    name_text(&expectation.id)
+                );
+                session.note(RemarkKind::SkippedCheck.saying(text));
             }
             Checked::CutShort => {}
         }
@@ -82,10 +78,21 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
         let subject = Subject::Snapshot { id: snapshot.id.clone() };
         session.find(Finding::failure(subject, Kind::MissedSnapshot(snapshot.after.clone()), message));
     }
-    mention_panic(session, until);
 
-    gaps.extend(checks.clients().gaps(|checker| vacuous.contains(checker)));
+    // Missing answers and losses are likely consequences of any other failure.
+    if !session.has_findings() {
+        let troubles = Troubles::of(session);
+        gaps.extend(answers::judge(session, checks.clients(), &troubles));
+        gaps.extend(lost_requests::judge(session, &troubles));
+    }
+    gaps.extend(checks.clients().gaps());
     checks.grounds(results, taken.iter().filter(|taken| **taken).count() as u64, gaps)
+}
+
+/// Makes it the finding of an expectation.
+pub(super) fn about(expectation: &Expectation, found: Finding) -> Finding {
+    let found = found.about(Subject::Expectation { id: expectation.id.clone() });
+    implied::with_opt_out(Finding { line: expectation.line, ..found }, expectation)
 }
 
 /// What the checks of one run share.
@@ -217,7 +224,12 @@ impl<'a> Checks<'a> {
                 Checked::Held(_) => Checked::Vacuous(format!("`{name}` had nothing to judge: {why}")),
                 other => other,
             },
-            Judged::Refused(mut found) => {
+            // Such a client may be there for its traffic, which a file can say with `missing-evidence`.
+            Judged::NoAnswer(found) if expectation.is_implied() => {
+                let why = self.clients().silence(name).or(found.values).unwrap_or_default();
+                Checked::Vacuous(format!("`{name}` had nothing to judge: {why}"))
+            }
+            Judged::NoAnswer(mut found) | Judged::Refused(mut found) => {
                 if found.outcome == Outcome::Invalid
                     && let Some(why) = self.clients().silence(name)
                 {
@@ -238,7 +250,7 @@ impl<'a> Checks<'a> {
             .get(name)
             .filter(|_| !session.scenario.known.is_empty())?;
         match linear::check(session, name, checker.verdict(self.client_history()?, &expectation.printed)) {
-            Judged::Refused(found) => Some((*found).into()),
+            Judged::NoAnswer(found) | Judged::Refused(found) => Some((*found).into()),
             Judged::NoEvidence(_) => None,
             Judged::Accepted => {
                 Some(self.clients().examined_by(name, None)).filter(|it| matches!(it, Checked::Held(_)))
@@ -269,7 +281,7 @@ impl<'a> Checks<'a> {
             match subject.count_in(history) {
                 // Correct files have this checker without a monitor, as a guard against notices that no process has asked for.
                 0 if subject == history::Subject::Monitors => {
-                    self.session.warn(if_none);
+                    self.session.note(if_none);
                     Checked::Held(Examined::Ran)
                 }
                 count => Checked::counted(count, Examined::Events, &if_none),
@@ -336,40 +348,46 @@ impl<'a> Checks<'a> {
 
     fn clients(&self) -> &Clients<'a> {
         self.clients.get_or_init(|| {
-            let may_have_some = self.history.get().is_some() || declared(self.session).next().is_some();
+            let may_have_some = self.history.get().is_some() || self.has_clients();
             let until = self.session.results.lock().clients_stopped.unwrap_or(self.until);
             Clients::new(self.session, may_have_some.then(|| self.client_history()).flatten(), until)
         })
     }
 
+    fn has_clients(&self) -> bool {
+        implied::clients(&self.session.scenario, &self.session.options.behaviours).next().is_some()
+    }
+
     /// Adds the evidence of the clients, faults, loads and steps to that of the checks.
     fn grounds(&self, checks: Vec<CheckEvidence>, snapshots: u64, mut gaps: Vec<Gap>) -> Grounds {
-        if declared(self.session).next().is_some() && self.client_history().is_none() {
-            gaps.push(Gap::warning(format!(
-                "the operations of the clients were neither judged nor counted: {OPERATIONS_KEPT}"
-            )));
+        if self.has_clients() && self.client_history().is_none() {
+            let why =
+                format!("the operations of the clients were neither judged nor counted: {OPERATIONS_KEPT}");
+            gaps.push(Gap::no_evidence(Part::File(Subject::History), why));
         }
         let strikes = Strikes::new(self.session, self.clients());
-        // First, because only so many warnings are listed.
-        let lost = strikes.span().map(|faults| recovery::lost_kinds(self.clients(), &faults));
-        gaps.splice(..0, lost.into_iter().flatten().map(Gap::Warning));
         gaps.extend(strikes.gaps());
         let (faults, faults_left_out) = strikes.evidence();
 
+        // One gap is enough for an expectation, and the first is the most basic.
+        let mut seen = BTreeSet::new();
+        gaps.retain(|gap| !matches!(gap.of, Part::Expectation(index) if !seen.insert(index)));
+
         let tolerated_steps = tolerated_steps(self.session);
-        gaps.extend(tolerated_steps.iter().map(|ToleratedStep { index, verb, error, .. }| {
+        for ToleratedStep { index, verb, error, .. } in &tolerated_steps {
             let error = name_text(error.lines().next().unwrap_or_default());
             let text = format!("step {} (`{verb}`) has failed, which the file tolerates: {error}", index + 1);
-            Gap::Warning(RemarkKind::ToleratedStep.saying(text))
-        }));
+            self.session.note(RemarkKind::ToleratedStep.saying(text));
+        }
 
         let results = self.session.results.lock();
-        let unmeasured =
-            self.session.scenario.loads.iter().filter(|load| !results.loads.contains_key(&load.id));
-        gaps.extend(
-            unmeasured
-                .map(|load| Gap::warning(format!("load `{}` has measured nothing", name_text(&load.id)))),
-        );
+        let loads = self.session.scenario.loads.iter().enumerate();
+        let unmeasured = loads.filter(|(_, load)| !results.loads.contains_key(&load.id));
+        if !self.session.scenario.tolerates(Tolerance::FailedSteps) {
+            gaps.extend(
+                unmeasured.map(|(index, _)| Gap::no_evidence(Part::Load(index), "it has measured nothing")),
+            );
+        }
 
         let evidence = Evidence {
             checks,
@@ -381,6 +399,7 @@ impl<'a> Checks<'a> {
             snapshots,
             steps: results.steps.iter().filter(|step| step.has_succeeded()).count() as u64,
             tolerated_steps,
+            notes: Vec::new(),
         };
         Grounds { evidence, gaps }
     }

@@ -3,36 +3,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use regatta_node::behaviour::Behaviours;
-use regatta_node::history::{
-    ANSWERS_AGAIN, ClientHistory, ClientLog, End, LINEARIZABLE, Operation, Shows, client_logs,
-};
+use regatta_node::history::{ClientHistory, ClientLog, End, Operation, Shows, client_logs};
 use regatta_scenario::document::evidence::{ClientEvidence, Examined, OperationCounts};
 use regatta_scenario::document::finding::{Kind, Subject};
-use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{Action, JEPSEN, Rule, SpawnResult, StartMode};
+use regatta_scenario::model::{JEPSEN, StartMode};
 use regatta_text::{name_text, plural};
 
-use super::grounds::{Checked, Gap, failure, listed};
-use crate::run::session::Session;
+use super::grounds::{Checked, failure, listed};
+use super::implied;
+use crate::run::session::{Gap, Part, Session};
 
-/// The share of answered operations below which a report has a note.
-const NOTED_BELOW: f64 = 0.5;
 /// An operation that is open for less at the end of the run is simply under way.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
-/// An operation that is open for so long counts against `answered`. Clients time out sooner, by default after 2 s.
-const HUNG_AFTER: Duration = Duration::from_secs(10);
 /// The kinds that no built-in model can refuse.
 const WRITES: [&str; 4] = ["write", "put", "append", "enqueue"];
 /// Fewer writes may have the same value by chance.
 const SAME_WRITES_MIN: usize = 5;
+/// A fault may refuse all of fewer attempts by chance.
+const ATTEMPTS_MIN: u64 = 2;
 
 /// The clients of a run, including those without an operation.
 pub(super) struct Clients<'a> {
     session: &'a Session,
     pub(super) logs: Vec<ClientLog>,
     /// When the history ends.
-    until: Duration,
+    pub(super) until: Duration,
 }
 
 impl<'a> Clients<'a> {
@@ -41,7 +36,8 @@ impl<'a> Clients<'a> {
         let Some(history) = history else { return Self { session, logs: Vec::new(), until } };
         let mut logs = client_logs(history);
         let active: BTreeSet<String> = logs.iter().map(|log| log.label.clone()).collect();
-        logs.extend(declared(session).filter(|log| !active.contains(&log.label)));
+        let declared = implied::clients(&session.scenario, &session.options.behaviours);
+        logs.extend(declared.filter(|log| !active.contains(&log.label)));
         logs.sort_by(|one, other| one.label.cmp(&other.label));
 
         // The history misses a restart that falls between two observations.
@@ -63,29 +59,16 @@ impl<'a> Clients<'a> {
     /// What `checker` has examined in a history that it accepts. `least` is the expectation's `answered`.
     pub(super) fn examined_by(&self, checker: &str, least: Option<f64>) -> Checked {
         let counts = count(self.operations(checker));
-        let is_below = |share: f64, all: u64| (counts.answered as f64) < share * all as f64;
-        let few =
-            format!("only {} of {} operations of `{checker}` were answered", counts.answered, counts.ended());
-        match least {
-            Some(least) if is_below(least, counts.ended()) => {
-                let kind = Kind::TooFewAnswers(checker.to_owned());
-                return failure(kind, format!("{few}, and `answered` is {least}")).into();
-            }
-            None if is_below(NOTED_BELOW, counts.ended()) => {
-                self.session.note(format!("{few}, so the run proves little; `answered` can demand more"));
-            }
-            _ => {}
+        if let Some(least) = least.filter(|least| (counts.answered as f64) < least * counts.ended() as f64) {
+            let few = format!(
+                "only {} of {} operations of `{checker}` were answered",
+                counts.answered,
+                counts.ended()
+            );
+            let kind = Kind::TooFewAnswers(checker.to_owned());
+            return failure(kind, format!("{few}, and `answered` is {least}")).into();
         }
 
-        let hung = self.overdue(checker, HUNG_AFTER).count() as u64;
-        if least.is_some_and(|least| is_below(least, counts.ended() + hung)) {
-            return Checked::Vacuous(format!(
-                "`answered` is met only without {} that had been open for over {} s at the end: the service may hang; \
-                 give the client a timeout",
-                plural(hung, "operation"),
-                HUNG_AFTER.as_secs()
-            ));
-        }
         if let Some(why) = self.silence(checker).or_else(|| self.blindness(checker, least.is_some())) {
             return Checked::Vacuous(why);
         }
@@ -125,80 +108,61 @@ impl<'a> Clients<'a> {
         Some(format!("`{checker}` has seen only acknowledgements, so it could not have failed: {cause}"))
     }
 
-    /// What the clients of each checker have left untested. `is_explained` selects the checkers that have said so themselves.
-    pub(super) fn gaps(&self, is_explained: impl Fn(&str) -> bool) -> Vec<Gap> {
-        let mut gaps = Vec::new();
-        for checker in self.checkers().into_iter().filter(|checker| !is_explained(checker)) {
-            gaps.extend(self.unjudged(checker));
-            gaps.extend(self.weaknesses(checker).into_iter().map(Gap::warning));
-        }
-        gaps
+    /// What the clients of each checker have left untested.
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        let first_gap = |checker| Some(self.gap(checker, &self.weakness(checker)?));
+        self.judged().filter_map(first_gap).collect()
     }
 
-    fn unjudged(&self, checker: &str) -> Option<Gap> {
-        let own = self.session.options.behaviours.vocabulary().checkers;
-        let Behaviours { linearizability, audits, .. } = &self.session.options.behaviours;
-        let may_read = |rule: &Rule| match rule {
-            Rule::History(name) => {
-                own.contains(name) && !linearizability.contains_key(name) && !audits.contains_key(name)
-            }
-            Rule::Command { run, .. } => run.reads_history(),
-            _ => false,
-        };
-        if self.is_expected(checker) || self.session.scenario.expectations.iter().any(|it| may_read(&it.rule))
+    /// A gap in what the clients of a checker have tested.
+    pub(super) fn gap(&self, checker: &str, why: &str) -> Gap {
+        let subject = Subject::Clients { checker: checker.to_owned() };
+        Gap::no_evidence(self.judge_of(checker).map_or(Part::File(subject), Part::Expectation), why)
+    }
+
+    /// The checkers whose operations some expectation reads.
+    pub(super) fn judged(&self) -> impl Iterator<Item = &str> {
+        self.checkers().into_iter().filter(|checker| self.judge_of(checker).is_some())
+    }
+
+    fn judge_of(&self, checker: &str) -> Option<usize> {
+        let Session { scenario, options, .. } = self.session;
+        let own = scenario.expectations.iter().position(|it| it.checker() == Some(checker));
+        own.or_else(|| {
+            implied::reader_of_history(scenario, &options.behaviours).filter(|_| checker == JEPSEN)
+        })
+    }
+
+    fn weakness(&self, checker: &str) -> Option<String> {
+        let mut expectations = self.session.scenario.expectations.iter();
+        let own = expectations.find(|it| it.checker() == Some(checker));
+        if own.is_none_or(|it| it.answered != Some(0.0))
+            && let Some(why) =
+                self.unanswered_kinds(checker).into_iter().next().or_else(|| self.refused(checker))
         {
-            return None;
+            return Some(why);
         }
 
-        let clients = listed(self.of(checker).map(|log| &log.label))?;
-        let message = format!(
-            "no expectation judges the operations of {clients}; add one with `history = \"{checker}\"`"
-        );
-        // A program prints a history only to have it judged. Another client may be there for its traffic.
-        if checker == JEPSEN && !self.is_expected(ANSWERS_AGAIN) {
-            return Some(Gap::NoEvidence(Finding::new(Outcome::Invalid, Subject::History, message)));
-        }
-        (self.most_shown(checker) > Shows::Nothing).then_some(Gap::warning(message))
-    }
-
-    fn weaknesses(&self, checker: &str) -> Vec<String> {
-        let clients = |pick: fn(&ClientLog) -> bool| {
-            listed(self.of(checker).filter(|log| pick(log)).map(|log| &log.label))
-        };
-        let mut all = self.unanswered_kinds(checker);
-        all.extend(
-            clients(|log| log.operations.is_empty()).map(|silent| format!("{silent} had no operation")),
-        );
-
-        let refused = clients(|log| !log.operations.is_empty() && count(&log.operations).answered == 0);
-        all.extend(refused.map(|refused| format!("{refused} got no answer")));
-
-        let overdue: Vec<&Operation> = self.overdue(checker, OVERDUE_AFTER).collect();
-        if let Some(longest) = overdue.iter().map(|operation| self.age(operation)).max() {
-            all.push(format!(
-                "{} of `{checker}` had been open for up to {:.1} s at the end: the service may hang",
-                plural(overdue.len(), "operation"),
-                longest.as_secs_f64()
-            ));
-        }
-
-        all.extend(self.unread_adds(checker));
-        match self.most_shown(checker) {
-            _ if !self.is_expected(checker) => {}
-            Shows::Absence => {
-                all.push(format!("no read of `{checker}` has returned a value that was written"));
-            }
-            Shows::Nothing if self.only_writes(checker) => {
-                all.push(format!(
-                    "no read of `{checker}` was answered, so only `answered` could have failed"
-                ));
-            }
-            Shows::State if self.writes_one_value(checker) => all.push(format!(
+        self.unread_adds(checker).or_else(|| match self.most_shown(checker) {
+            _ if own.is_none() => None,
+            Shows::Absence => Some(format!(
+                "no read of `{checker}` has returned a value that was written; read the keys that you write"
+            )),
+            Shows::State if self.writes_one_value(checker) => Some(format!(
                 "all writes of `{checker}` have the same value, so a lost or stale one cannot show; write distinct values"
             )),
-            _ => {}
-        }
-        all
+            _ => None,
+        })
+    }
+
+    /// Names the clients that have kept asking, and have never got an answer.
+    fn refused(&self, checker: &str) -> Option<String> {
+        let is_refused = |log: &&ClientLog| {
+            let counts = count(&log.operations);
+            counts.answered == 0 && counts.ended() >= ATTEMPTS_MIN
+        };
+        let refused = listed(self.of(checker).filter(is_refused).map(|log| &log.label))?;
+        Some(format!("{refused} got no answer; check the client's address and request"))
     }
 
     /// Says so if a set or a counter was last read before most of its adds.
@@ -248,16 +212,7 @@ impl<'a> Clients<'a> {
         kinds.into_iter().map(sentence).collect()
     }
 
-    /// The operations that have been open for `least` at the end, and for longer than any operation that has ended.
-    fn overdue(&self, checker: &str, least: Duration) -> impl Iterator<Item = &Operation> {
-        let ended = self.operations(checker).filter(|it| !matches!(it.end, End::Open | End::CutOff));
-        let least =
-            ended.map(|it| Duration::from_nanos(it.ended_ns - it.begun_ns)).fold(least, Duration::max);
-        let waiting = self.of(checker).filter(|log| self.is_awake(log)).flat_map(|log| &log.operations);
-        waiting.filter(move |it| it.end == End::Open && self.age(it) > least)
-    }
-
-    fn age(&self, operation: &Operation) -> Duration {
+    pub(super) fn age(&self, operation: &Operation) -> Duration {
         self.until.saturating_sub(Duration::from_nanos(operation.begun_ns))
     }
 
@@ -270,20 +225,15 @@ impl<'a> Clients<'a> {
     }
 
     /// Whether the client's node runs at the end.
-    fn is_awake(&self, log: &ClientLog) -> bool {
+    pub(super) fn is_awake(&self, log: &ClientLog) -> bool {
         self.session.cluster.is_running(&log.node) && !self.session.cluster.paused().contains(&log.node)
-    }
-
-    fn is_expected(&self, checker: &str) -> bool {
-        let mut rules = self.session.scenario.expectations.iter().map(|it| &it.rule);
-        rules.any(|rule| matches!(rule, Rule::History(name) if name == checker))
     }
 
     pub(super) fn checkers(&self) -> BTreeSet<&str> {
         self.logs.iter().map(|log| log.checker.as_str()).collect()
     }
 
-    fn of(&self, checker: &str) -> impl Iterator<Item = &ClientLog> {
+    pub(super) fn of(&self, checker: &str) -> impl Iterator<Item = &ClientLog> {
         self.logs.iter().filter(move |log| log.checker == checker)
     }
 
@@ -305,32 +255,6 @@ impl<'a> Clients<'a> {
         };
         self.logs.iter().map(evidence).collect()
     }
-}
-
-/// The clients that the file starts, without their operations.
-pub(super) fn declared(session: &Session) -> impl Iterator<Item = ClientLog> {
-    let behaviours = &session.options.behaviours;
-    let own = behaviours.vocabulary().behaviours;
-    let listed =
-        session.scenario.processes.iter().map(|it| (&it.label, &it.on, &it.behaviour, it.program.as_ref()));
-    let spawned = session.scenario.steps.iter().filter_map(|step| match &step.action {
-        Action::Spawn(it) if it.expect == SpawnResult::Ok => Some((&it.label, &it.on, &it.factory, None)),
-        _ => None,
-    });
-
-    listed.chain(spawned).filter_map(move |(label, node, behaviour, program)| {
-        let checker = match program {
-            Some(program) => program.prints_history.then_some(JEPSEN)?,
-            None if behaviours.linearizability.contains_key(behaviour) => behaviour,
-            None => (behaviour == "client" && !own.contains(behaviour)).then_some(LINEARIZABLE)?,
-        };
-        Some(ClientLog {
-            label: label.clone(),
-            node: node.clone(),
-            checker: checker.to_owned(),
-            operations: Vec::new(),
-        })
-    })
 }
 
 fn count<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> OperationCounts {

@@ -8,7 +8,7 @@ use regatta_scenario::model::{Expectation, RequestCount, RunCommand, Target};
 use regatta_text::name_text;
 
 use super::grounds::{Checked, failure, listed, no_verdict};
-use crate::run::session::Session;
+use crate::run::session::{Gap, Part, Session};
 
 /// Reads the result that the run has kept after its calm phase.
 pub(super) fn check(session: &Session, expectation: &Expectation) -> Checked {
@@ -29,27 +29,28 @@ pub(super) fn has_nothing_to_audit(session: &Session, run: &RunCommand) -> bool 
     accepted.max() == Some(0)
 }
 
-/// Shows the end of the standard error of the expectation with this index. A pipe succeeds even if its first command fails.
-pub(crate) fn warn_of_errors(session: &Session, index: usize, errors: &str) {
+/// Adds a gap if the command of the expectation with this index has printed `errors`. A pipe or a script succeeds even if a
+/// command within it fails.
+pub(crate) fn judge_errors(session: &Session, index: usize, errors: &str) {
     if let Some(last) = errors.lines().map(str::trim).rfind(|line| !line.is_empty()) {
-        let id = name_text(&session.scenario.expectations[index].id);
-        session.warn(format!(
-            "the command of `{id}` has succeeded, but its standard error ends with: {}",
+        let why = format!(
+            "a part of the command may have failed, because its standard error ends with: {}\n\
+             if that text is harmless, silence it or redirect it with `2>&1`",
             name_text(last)
-        ));
+        );
+        session.lack(Gap::no_evidence(Part::Expectation(index), why));
     }
 }
 
-/// Names the nodes that the expectation with this index leaves out, because `"all"` stands only for the running nodes.
-pub(crate) fn warn_of_nodes_down(session: &Session, index: usize, on: &Target) {
+/// Adds a gap if the expectation with this index leaves nodes out, because `"all"` stands only for the running nodes.
+pub(crate) fn judge_nodes_down(session: &Session, index: usize, on: &Target) {
     let names = session.scenario.nodes.iter().map(|node| &node.name);
     if matches!(on, Target::All)
         && let Some(down) = listed(names.filter(|name| !session.cluster.is_running(name)))
     {
-        let id = name_text(&session.scenario.expectations[index].id);
-        session.warn(format!(
-            "the command of `{id}` did not run on {down}, because `all` means the running nodes"
-        ));
+        let why =
+            format!("the command did not run on {down}, which is down; start it, or name the other nodes");
+        session.lack(Gap::no_evidence(Part::Expectation(index), why));
     }
 }
 

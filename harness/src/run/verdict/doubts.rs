@@ -1,60 +1,47 @@
-//! Expectations that hold, but may have tested nothing. A correct file can have each of these, so they are only warnings.
+//! Expectations that hold only because they had nothing to test.
 
 use std::collections::BTreeSet;
 
-use regatta_node::history::{Event, EventKind, NO_PANIC, STATE_ENTERED};
+use regatta_node::history::{Event, EventKind, STATE_ENTERED};
 use regatta_node::world::STATE_DENIED;
-use regatta_scenario::condition::Condition;
+use regatta_scenario::condition::{Condition, Observation};
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, Rule};
+use regatta_scenario::model::{Expectation, NO_PANIC, Rule};
 use regatta_scenario::{Scenario, swarm};
 
-use super::RunReport;
 use super::grounds::listed;
+use super::implied::has_only_programs;
 use crate::run::session::Session;
 
 /// The fields of `received` that stay 0 unless a message arrives.
 const FLAWS_OF_MESSAGES: [&str; 4] = ["out_of_order", "corrupt", "duplicates", "gaps"];
 
-/// Why an expectation that holds may have tested nothing.
-pub(super) fn about(session: &Session, expectation: &Expectation, verdict: &Verdict) -> Option<String> {
+/// Why an expectation that holds has tested nothing.
+pub(super) fn about(
+    session: &Session,
+    expectation: &Expectation,
+    verdict: &Verdict,
+    last: &Observation,
+) -> Option<String> {
+    // The user has not asked for these, so they need not apply to the file.
+    if expectation.is_implied() || swarm::is_added(&expectation.id) {
+        return None;
+    }
     let other = || {
         without_time(session, expectation).or_else(|| without_subject(session, expectation.rule.condition()?))
     };
     verdict
         .vacuity(expectation)
         .or_else(|| other().map(str::to_owned))
-        .or_else(|| without_state(session, &expectation.rule))
+        .or_else(|| without_state(session, &expectation.rule, last))
         .or_else(|| hidden_programs(&session.scenario, expectation))
 }
 
-impl RunReport {
-    /// Warns if `no-panic` has held in a simulation that could not watch all threads. `cause` says who has started them.
-    pub(crate) fn warn_of_real_threads(&mut self, cause: Option<String>) {
-        if self.findings.is_empty()
-            && self.scenario.expectations.iter().any(forbids_panics)
-            && let Some(cause) = cause
-        {
-            self.warnings.push(
-                format!("{cause}, whose panics `{NO_PANIC}` does not see; set `threads = true`").into(),
-            );
-        }
-    }
-}
-
-fn forbids_panics(expectation: &Expectation) -> bool {
-    matches!(&expectation.rule, Rule::History(name) if name == NO_PANIC)
-}
-
-/// A `no-panic` that the user has written for a file with programs.
+/// A `no-panic` in a file in which nothing could show a panic.
 fn hidden_programs(scenario: &Scenario, expectation: &Expectation) -> Option<String> {
-    if !forbids_panics(expectation) || expectation.id == swarm::NO_PANIC {
-        return None;
-    }
-    let programs = listed(scenario.processes.iter().filter(|it| it.program.is_some()).map(|it| &it.label))?;
-    Some(format!(
-        "`{NO_PANIC}` cannot see into programs; let {programs} exit at a panic, which fails any run"
-    ))
+    (expectation.checker() == Some(NO_PANIC) && has_only_programs(scenario)).then(|| {
+        format!("`{NO_PANIC}` cannot see into programs; remove it, and let each program exit at a panic, which fails any run")
+    })
 }
 
 /// A rule about a stretch of time that has none.
@@ -79,7 +66,7 @@ fn without_subject(session: &Session, condition: &Condition) -> Option<&'static 
 }
 
 /// A condition on a state that no node has entered.
-fn without_state(session: &Session, rule: &Rule) -> Option<String> {
+fn without_state(session: &Session, rule: &Rule, last: &Observation) -> Option<String> {
     let condition = rule.condition().filter(|it| it.words().any(|word| word == "states"))?;
     let entered = recorded_states(session, STATE_ENTERED);
     let seen = listed(entered.iter()).map_or_else(
@@ -91,18 +78,18 @@ fn without_state(session: &Session, rule: &Rule) -> Option<String> {
     }
 
     // A rule that forbids a state outright holds only without it. One that counts or combines states needs them to occur.
-    let combines = if matches!(rule, Rule::Never(_)) {
-        condition.source().contains("&&") || condition.words().any(|word| word == "all")
-    } else {
-        condition.states().count() > 1 || condition.source().contains("||")
-    };
-    let is_outright = !combines && condition.words().all(|word| word != "size");
-    let is_missing = |state: &&str| !(entered.contains(*state) || is_outright && is_denied(session, state));
+    let is_outright = |state: &str| condition.turns_on_state(last, state);
+    let is_missing =
+        |state: &&str| !(entered.contains(*state) || is_denied(session, state) && is_outright(state));
     let missing: BTreeSet<String> = condition.states().filter(is_missing).map(str::to_owned).collect();
-    if is_outright && let Some(silent) = listed(missing.iter().filter(|state| has_probe(session, state))) {
+    let forbidden = || missing.iter().filter(|state| is_outright(state));
+    if let Some(silent) = listed(forbidden().filter(|state| has_probe(session, state))) {
         return Some(format!("the probe of {silent} got no answer; check its port, path or command"));
     }
-    Some(format!("no node has entered {}; {seen}", listed(missing.iter())?))
+    let remedy = forbidden()
+        .next()
+        .map_or("", |_| "; if the name is right, let the service report it as false at its start");
+    Some(format!("no node has entered {}; {seen}{remedy}", listed(missing.iter())?))
 }
 
 /// Whether a probe or a service has said that this state does not hold.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use regatta_node::history::{NO_PANIC, Tail, line_time, panics, said_by_service};
+use regatta_node::history::{Tail, line_time, panics, said_by_service};
 use regatta_node::instrument::last_panic;
 use regatta_scenario::document::finding::{Ending, Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::Rule;
+use regatta_scenario::model::NO_PANIC;
 
-use super::checks::of_violation;
+use super::checks::{about, of_violation};
 use super::further::judge_further;
 use super::judge::{collect_panics, failed_service, judge_violations};
 use crate::run::session::Session;
@@ -61,12 +61,11 @@ fn end(session: &Session, node: Option<String>, now: Duration, is_panicking: boo
 /// Fails each `no-panic` with its first panic. Other checkers may be the user's code, which cannot run now.
 fn judge_panics(session: &Session, now: Duration) {
     for expectation in &session.scenario.expectations {
-        if matches!(&expectation.rule, Rule::History(checker) if checker == NO_PANIC)
+        if expectation.checker() == Some(NO_PANIC)
             && let Some(history) = collect_panics(session, &expectation.except, now)
             && let Some(violation) = history.events.first().and_then(|it| panics::violation(it, None))
         {
-            let found = of_violation(violation).about(Subject::Expectation { id: expectation.id.clone() });
-            session.find(Finding { line: Some(expectation.line), ..found });
+            session.find(about(expectation, of_violation(violation)));
         }
     }
 }

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use regatta_node::history::{Event, EventKind, NO_PANIC, SERVICE_FAILED, masked, panics};
+use regatta_node::history::{Event, EventKind, SERVICE_FAILED, masked, panics};
 use regatta_scenario::document::Finding;
 use regatta_scenario::document::finding::{Kind, Subject};
-use regatta_scenario::model::{Expectation, Rule};
+use regatta_scenario::model::{Expectation, NO_PANIC};
 
-use super::checks::of_violation;
+use super::checks::{about, of_violation};
 use super::judge::error_of_service;
 use crate::run::session::Session;
 
@@ -20,7 +20,7 @@ const MESSAGES_MAX: usize = 100;
 /// Completes the findings about the panics up to `until`, and about the errors of services.
 pub(crate) fn judge_further(session: &Session, until: Duration) {
     for expectation in &session.scenario.expectations {
-        if matches!(&expectation.rule, Rule::History(checker) if checker == NO_PANIC) {
+        if expectation.checker() == Some(NO_PANIC) {
             complete_panics(session, expectation, until);
         }
     }
@@ -58,10 +58,8 @@ fn complete_panics(session: &Session, expectation: &Expectation, until: Duration
         let violation = panics::violation(event, place.as_deref())?;
         // A link passes a panic on to other processes, and so does the thread of an entry function.
         let is_passed_on = place.is_none() && located.contains(message);
-        (!is_passed_on && seen.entry(place).or_default().admits(session, message)).then(|| Finding {
-            line: Some(expectation.line),
-            ..of_violation(violation).about(subject.clone())
-        })
+        (!is_passed_on && seen.entry(place).or_default().admits(session, message))
+            .then(|| about(expectation, of_violation(violation)))
     });
     let all: Vec<Finding> =
         all.take(if session.scenario.known.is_empty() { 1 } else { usize::MAX }).collect();

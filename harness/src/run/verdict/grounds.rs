@@ -1,7 +1,7 @@
 //! The grounds for a verdict, and the one place that makes a verdict from them.
 //!
 //! A check cannot say that it holds without saying what it has [`Examined`], and [`outcome`] gives no pass without the
-//! result of each check. What a run has not tested is a [`Gap`], which makes it invalid or becomes a warning.
+//! result of each check. What a run has not tested is a [`Gap`], which makes it invalid unless the file tolerates it.
 
 use std::num::NonZeroU64;
 
@@ -12,10 +12,12 @@ use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, exit};
 use regatta_text::name_text;
 
-use crate::run::session::{Remark, Session};
+use crate::run::session::{Gap, Part, RemarkKind, Session};
 
 /// Names that one message lists.
 const NAMES_SHOWN_MAX: usize = 5;
+/// Gaps that one run lists. Further ones tend to have the same cause.
+const GAPS_SHOWN_MAX: usize = 10;
 
 /// What a check returns.
 #[must_use]
@@ -72,23 +74,6 @@ pub(super) fn no_verdict(message: String) -> Finding {
     Finding::new(Outcome::Invalid, Subject::Unknown, message)
 }
 
-/// Something that the file asks for, and that the run has not tested.
-pub(super) enum Gap {
-    /// A check could not have failed.
-    NoEvidence(Finding),
-    /// A fault has reached nothing.
-    IdleFault(Finding),
-    /// A correct file can have this gap too.
-    Warning(Remark),
-}
-
-impl Gap {
-    /// A warning of no particular kind.
-    pub(super) fn warning(text: String) -> Self {
-        Self::Warning(text.into())
-    }
-}
-
 /// What a run has tested, and what it has not.
 #[must_use]
 pub(crate) struct Grounds {
@@ -97,33 +82,97 @@ pub(crate) struct Grounds {
 }
 
 impl Grounds {
-    /// Makes a finding or a warning of each gap. A report gets its evidence only from here.
+    /// Makes a finding or a note of each gap. A report gets its evidence only from here.
     pub(crate) fn weigh(self, session: &Session) -> Evidence {
+        let Self { mut evidence, mut gaps } = self;
         // After a failure much is untested. That failure is the finding to read.
         if session.has_findings() {
-            return self.evidence;
+            return evidence;
         }
+        gaps.splice(..0, std::mem::take(&mut session.results.lock().gaps));
+        gaps.dedup();
 
-        for gap in self.gaps {
-            let (mut found, tolerance) = match gap {
-                Gap::NoEvidence(found) => (found, Tolerance::MissingEvidence),
-                Gap::IdleFault(found) => (found, Tolerance::IdleFaults),
-                Gap::Warning(warning) => {
-                    session.warn(warning);
-                    continue;
-                }
-            };
-            if !allows(&session.scenario, tolerance) {
-                found.message +=
-                    &format!("\nif that is intended, add \"{}\" to `tolerate`", tolerance.name());
-                session.find(found);
-            } else if tolerance == Tolerance::IdleFaults {
-                session.warn(found.message);
-            } else {
-                session.warn(format!("{}: {}", name_text(&found.what), found.message));
+        let mut findings = Vec::new();
+        for gap in gaps {
+            if let Part::Expectation(index) = gap.of
+                && let result @ CheckResult::Held(_) = &mut evidence.checks[index].result
+            {
+                *result = CheckResult::Unjudged { cause: Skip::NoSubject, reason: gap.why.clone() };
             }
+            findings.extend(refusal(session, gap));
         }
-        self.evidence
+        findings.into_iter().take(GAPS_SHOWN_MAX).for_each(|found| session.find(found));
+        evidence
+    }
+}
+
+/// The finding about a gap. If the file tolerates the gap, the run gets a note instead.
+fn refusal(session: &Session, Gap { of, allowed_by, why }: Gap) -> Option<Finding> {
+    let table = Table::of(&session.scenario, &of, allowed_by);
+    let word = allowed_by.name();
+    let kind = match of {
+        _ if table.tolerate.contains(&allowed_by) => RemarkKind::Other,
+        _ if !allows(&session.scenario, allowed_by) => {
+            let place = table.name.map_or("the file".to_owned(), |name| format!("this {name}"));
+            let message = format!("{why}\nif that is intended, give {place} `tolerate = [\"{word}\"]`");
+            return Some(Finding {
+                line: table.line,
+                ..Finding::new(Outcome::Invalid, table.subject, message)
+            });
+        }
+        Part::Expectation(_) => RemarkKind::SkippedCheck,
+        _ => RemarkKind::Untested(word.to_owned()),
+    };
+
+    let is_fault = allowed_by == Tolerance::IdleFaults;
+    session.note(kind.saying(if is_fault {
+        why
+    } else {
+        format!("{}: {why}", name_text(table.subject.to_string()))
+    }));
+    None
+}
+
+/// The table that a gap concerns.
+struct Table<'a> {
+    subject: Subject,
+    /// Absent if the file has no such table.
+    name: Option<&'static str>,
+    line: Option<usize>,
+    tolerate: &'a [Tolerance],
+}
+
+impl<'a> Table<'a> {
+    fn of(scenario: &'a Scenario, part: &Part, allowed_by: Tolerance) -> Self {
+        let fault = Subject::Fault { name: None };
+        let (subject, name, line, tolerate) = match part {
+            Part::Expectation(index) => {
+                let it = &scenario.expectations[*index];
+                (Subject::Expectation { id: it.id.clone() }, "expectation", it.line, &it.tolerate)
+            }
+            Part::Step(index) => {
+                let it = &scenario.steps[*index];
+                let step = Subject::Step { verb: it.verb.to_owned(), id: it.id.clone() };
+                (
+                    if allowed_by == Tolerance::IdleFaults { fault } else { step },
+                    "step",
+                    Some(it.line),
+                    &it.tolerate,
+                )
+            }
+            Part::Load(index) => {
+                let it = &scenario.loads[*index];
+                (Subject::Load { id: Some(it.id.clone()) }, "load", Some(it.line), &it.tolerate)
+            }
+            Part::Nemesis(index) => {
+                let it = &scenario.nemeses[*index];
+                (fault, "nemesis", Some(it.line), &it.tolerate)
+            }
+            Part::File(subject) => {
+                return Self { subject: subject.clone(), name: None, line: None, tolerate: &[] };
+            }
+        };
+        Self { subject, name: line.and(Some(name)), line, tolerate }
     }
 }
 
@@ -142,10 +191,13 @@ pub(super) fn outcome(
 
     let checks = &evidence?.checks;
     let is_complete = checks.iter().map(|it| &it.id).eq(scenario.expectations.iter().map(|it| &it.id));
-    let is_good = checks.iter().all(|check| match check.result {
+    let is_good = checks.iter().zip(&scenario.expectations).all(|(check, expectation)| match check.result {
         CheckResult::Held(_) => true,
         CheckResult::Unjudged { cause: Skip::FailedStep, .. } => allows(scenario, Tolerance::FailedSteps),
-        CheckResult::Unjudged { cause: Skip::NoSubject, .. } => allows(scenario, Tolerance::MissingEvidence),
+        CheckResult::Unjudged { cause: Skip::NoSubject, .. } => {
+            expectation.tolerate.contains(&Tolerance::MissingEvidence)
+                || allows(scenario, Tolerance::MissingEvidence)
+        }
         CheckResult::Unjudged { cause: Skip::NoVerdict, .. } | CheckResult::Failed => false,
     });
     (is_complete && is_good).then_some(Outcome::Pass)
@@ -153,12 +205,7 @@ pub(super) fn outcome(
 
 fn allows(scenario: &Scenario, tolerance: Tolerance) -> bool {
     // Added faults may leave any check without evidence.
-    scenario.tolerates(tolerance) || tolerance == Tolerance::MissingEvidence && has_added_faults(scenario)
-}
-
-/// `explore` writes these two tolerances into a file to which it adds faults.
-pub(super) fn has_added_faults(scenario: &Scenario) -> bool {
-    scenario.tolerates(Tolerance::FailedSteps) && scenario.tolerates(Tolerance::IdleFaults)
+    scenario.tolerates(tolerance) || tolerance == Tolerance::MissingEvidence && scenario.has_added_faults()
 }
 
 /// Some names for a message; `None` if there is none.

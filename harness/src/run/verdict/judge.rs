@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta_node::history::{
-    Archive, ClientHistory, Event, EventKind, History, NO_PANIC, SERVICE_FAILED, ServiceFailure, panics,
+    Archive, ClientHistory, Event, EventKind, History, SERVICE_FAILED, ServiceFailure, panics,
 };
 use regatta_node::observe::Views;
 use regatta_node::world::LastWords;
@@ -14,28 +14,6 @@ use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
 use super::{reach, restarts};
 use crate::run::session::Session;
-
-/// Names the first panic of a task if no expectation looks for panics. A client sees only a connection that has closed.
-/// The panics of processes are among the exits of the report.
-pub(super) fn mention_panic(session: &Session, until: Duration) {
-    let mut rules = session.scenario.expectations.iter().map(|it| &it.rule);
-    if rules.any(|rule| matches!(rule, Rule::History(checker) if checker == NO_PANIC)) {
-        return;
-    }
-    let mut all = collect_panics(session, &[], until).into_iter().flat_map(|history| history.events);
-    let first = all.find(|event| matches!(event.kind, EventKind::TaskPanicked { .. }));
-    let Some(panic) = first.as_ref().and_then(panics::describe) else { return };
-
-    if !session.has_findings() {
-        return session.note(format!("{panic}; `history = \"{NO_PANIC}\"` fails such a run"));
-    }
-    // The finding of a service that has ended names the panic on its own node.
-    if let Some(found) =
-        session.results.lock().findings.iter_mut().find(|found| found.subject != Subject::Exit)
-    {
-        found.add_context(&format!("in this run, {panic}"));
-    }
-}
 
 /// Whether an expectation counts. In a file that tolerates failed steps, it does not if it may depend on one of them.
 pub(crate) fn is_judged(session: &Session, expectation: &Expectation) -> bool {

@@ -18,6 +18,8 @@ pub(super) enum Judged {
     Accepted,
     /// It could not have refused them, for this reason.
     NoEvidence(String),
+    /// No operation has an answer.
+    NoAnswer(Box<Finding>),
     Refused(Box<Finding>),
 }
 
@@ -36,7 +38,11 @@ pub(super) fn check(session: &Session, name: &str, verdict: Result<Verdict, Stri
         }
         Ok(Verdict::Unknown(Undecided::NoEvidence(why))) => return Judged::NoEvidence(why),
         Ok(Verdict::Unknown(why)) => {
-            (no_verdict(format!("`{name}` cannot judge the history")), why.to_string())
+            let found = no_verdict(format!("`{name}` cannot judge the history"));
+            if matches!(why, Undecided::NoAnswer { .. }) {
+                return Judged::NoAnswer(Box::new(Finding { values: Some(why.to_string()), ..found }));
+            }
+            (found, why.to_string())
         }
         Err(why) => {
             (failure(Kind::WrongClient(name.to_owned()), format!("a client of `{name}` went wrong")), why)

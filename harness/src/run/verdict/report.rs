@@ -93,12 +93,6 @@ impl RunReport {
         }
     }
 
-    /// What the file asks for and the run has not tested, such as a fault that no operation met. Each is a sentence.
-    #[must_use]
-    pub fn warnings(&self) -> Vec<String> {
-        self.warnings.iter().map(|warning| warning.text.clone()).collect()
-    }
-
     /// Why a simulation may not have repeated.
     pub(crate) fn why_it_differs(&self) -> String {
         if self.escapes.is_empty() {

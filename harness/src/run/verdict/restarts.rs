@@ -10,10 +10,11 @@ use std::time::Duration;
 use regatta_node::history::{Event, EventKind, ServiceFailure};
 use regatta_node::world::Restarting;
 use regatta_scenario::document::Finding;
+use regatta_scenario::document::finding::Subject;
 use regatta_text::{name_text, plural};
 
 use super::judge::of_failure;
-use crate::run::session::{RemarkKind, Session};
+use crate::run::session::{Gap, Part, RemarkKind, Session};
 
 /// A program that has run for so long has recovered. This is the default of systemd's `StartLimitIntervalSec`.
 const RECOVERED_AFTER: Duration = Duration::from_secs(10);
@@ -53,18 +54,20 @@ pub(super) fn note_restarts(session: &Session) {
         let end = lives.last().map(|life| life.end.to_string()).unwrap_or_default();
         let last = end.lines().next().unwrap_or_default();
         let count = plural(lives.len(), "restart");
-        let text = format!("a program has needed {count}: `{}`; the last time, {last}", name_text(&label));
-        session.note(RemarkKind::Restarted.saying(text));
-
         let last_two = &lives[lives.len().saturating_sub(2)..];
-        if beyond_limit(last_two, &times_of_faults(session), 1).is_some()
-            && !time_left(session, &label, &lives).is_zero()
-            && !session.has_findings()
-        {
-            session.warn(RemarkKind::MayLoop.saying(format!(
-                "`{}` may crash in a loop, but the run has ended too early to tell; give it more time with `calm`",
-                name_text(&label)
-            )));
+        let may_loop = !session.has_findings()
+            && beyond_limit(last_two, &times_of_faults(session), 1).is_some()
+            && !time_left(session, &label, &lives).is_zero();
+
+        let label = name_text(&label);
+        let doubt = if may_loop { ", and may crash in a loop" } else { "" };
+        let text = format!("a program has needed {count}{doubt}: `{label}`; the last time, {last}");
+        session.note(RemarkKind::Restarted.saying(text));
+        if may_loop {
+            let why = format!(
+                "the run has ended too early to tell whether `{label}` stays up; give it more time with `calm`"
+            );
+            session.lack(Gap::no_evidence(Part::File(Subject::Exit), why));
         }
     }
 }

@@ -46,9 +46,7 @@ pub struct RunResult {
     pub(crate) judged_bodies: BTreeSet<String>,
     /// What the run has examined and reached, if it came as far as its checks.
     pub(crate) evidence: Option<Evidence>,
-    /// What the file asks for and the run has not tested.
-    pub(crate) warnings: Vec<Remark>,
-    /// What limits the worth of a run that passes.
+    /// What limits the worth of a run that passes, and what may explain one that does not.
     pub(crate) notes: Vec<Remark>,
     /// In `sim`: what the service has used that cannot repeat, each as a sentence.
     pub(crate) escapes: Vec<String>,

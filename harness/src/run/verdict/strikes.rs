@@ -1,27 +1,30 @@
 //! What each fault has reached: packets, nodes, and the operations of clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::time::Duration;
 
 use regatta_node::history::{ClientLog, End, Shows};
 use regatta_scenario::Scenario;
+use regatta_scenario::document::Stretch;
 use regatta_scenario::document::evidence::FaultEvidence;
-use regatta_scenario::document::finding::Subject;
-use regatta_scenario::document::{Finding, Outcome, Stretch};
 use regatta_scenario::model::{self, Action, Address, FaultKind, NodeFault};
 use regatta_text::{name_text, plural};
 
 use super::RunReport;
 use super::clients::Clients;
-use super::grounds::{Gap, has_added_faults, listed};
+use super::grounds::listed;
+use super::implied::has_only_programs;
 use super::losses::unseen_loss;
 use super::timeline::{is_shown, timeline};
-use crate::run::session::{FaultOrigin, RemarkKind, Session, StepState};
+use crate::run::session::{FaultOrigin, Gap, Part, RemarkKind, Session, StepState};
 use crate::world::runs_programs;
 
 /// The faults that the evidence lists. Each has a count for each client.
 const LISTED_MAX: usize = 1_000;
+/// Clients that work have an operation within this time.
+const LONG_FAULT: Duration = Duration::from_secs(1);
+/// With so many operations after a `stop`, the run has gone on without the node.
+const OPERATIONS_AFTER_STOP_MIN: usize = 5;
 
 /// The faults of a run, and the steps that end nodes or servers.
 pub(super) struct Strikes<'a> {
@@ -47,6 +50,7 @@ struct Strike {
     empty_nodes: Vec<String>,
     /// Whether its nodes lose what they have in memory.
     is_crash: bool,
+    is_power_cut: bool,
     /// The index of its definition, if it is a command.
     command: Option<usize>,
     effect: Effect,
@@ -76,7 +80,7 @@ impl Strike {
 impl<'a> Strikes<'a> {
     pub(super) fn new(session: &'a Session, clients: &'a Clients<'a>) -> Self {
         let mut all = faults(session);
-        all.extend(ending_steps(session));
+        all.extend(ending_steps(session, clients));
         // A command can act on other nodes than its own.
         for strike in all.iter_mut().filter(|it| it.command.is_none()) {
             strike.empty_nodes =
@@ -109,12 +113,6 @@ impl<'a> Strikes<'a> {
         self.clients.answers().filter(|it| Duration::from_nanos(it.ended_ns) > first.begun).count() as u64
     }
 
-    /// From the start of the first fault to the end of the last; `None` without a fault, or if one has not ended.
-    pub(super) fn span(&self) -> Option<Range<Duration>> {
-        let end = self.all.iter().try_fold(Duration::ZERO, |end, it| Some(end.max(it.ended?)))?;
-        Some(self.all.first()?.begun..end)
-    }
-
     /// The strikes that are judged together: by origin, by name, and by their start if the user has listed them.
     fn groups(&self) -> BTreeMap<Group<'_>, Vec<&Strike>> {
         let mut groups: BTreeMap<Group<'_>, Vec<&Strike>> = BTreeMap::new();
@@ -138,7 +136,7 @@ impl<'a> Strikes<'a> {
         let scenario = &self.session.scenario;
         let FaultOrigin::Nemesis(index) = origin else { return None };
         let model::Strikes::Listed(strikes) = &scenario.nemeses[index].strikes else { return None };
-        (!has_added_faults(scenario)).then_some(strikes.len())
+        (!scenario.has_added_faults()).then_some(strikes.len())
     }
 
     /// Says so if some of the `strikes` of a nemesis have not begun.
@@ -150,113 +148,191 @@ impl<'a> Strikes<'a> {
         })
     }
 
-    /// The names of the commands that a nemesis has tried, and that have succeeded in no strike.
-    fn failed_commands(&self) -> BTreeSet<&str> {
+    /// The commands that a nemesis has tried, and that have succeeded in no strike.
+    fn failed_commands(&self) -> BTreeMap<&str, Part> {
         let succeeded: BTreeSet<_> =
             self.all.iter().filter(|it| it.has_reached()).filter_map(|it| it.command).collect();
-        let tried = self.all.iter().filter(|it| matches!(it.origin, FaultOrigin::Nemesis(_)));
-        let failed = tried.filter_map(|it| it.command).filter(|index| !succeeded.contains(index));
-        failed.map(|index| self.session.scenario.command_faults[index].name.as_str()).collect()
+        let failed = self.all.iter().filter_map(|strike| {
+            let FaultOrigin::Nemesis(nemesis) = strike.origin else { return None };
+            let index = strike.command.filter(|index| !succeeded.contains(index))?;
+            Some((self.session.scenario.command_faults[index].name.as_str(), Part::Nemesis(nemesis)))
+        });
+        failed.collect()
     }
 
-    /// The faults that have reached nothing, or that nothing has tested.
+    /// The written faults that have reached nothing, and the faults whose damage no client could have seen.
+    /// What a random fault has missed becomes a note.
     pub(super) fn gaps(&self) -> Vec<Gap> {
-        let Session { scenario, shared, world, .. } = self.session;
-        // A file may strike an empty node to watch it in a condition, so that leaves the run valid.
-        let effective = self.all.iter().filter(|it| it.has_reached() || !it.empty_nodes.is_empty());
-        let effective: BTreeSet<_> = effective.map(|it| it.origin).collect();
-        let loads = timeline(scenario, &shared.recorder.select(&is_shown)).loads;
-        let last_reads = self.last_reads();
+        let scenario = &self.session.scenario;
         let failed_commands = self.failed_commands();
-        let mut gaps = Vec::from_iter(failed_commands.iter().copied().map(never_succeeded));
+        let mut gaps = Vec::from_iter(failed_commands.iter().map(|(name, nemesis)| {
+            let why = format!(
+                "the fault `{}` did nothing: its command has succeeded in no strike",
+                name_text(name)
+            );
+            Gap::idle_fault(nemesis.clone(), why)
+        }));
+
+        let effective: BTreeSet<_> =
+            self.all.iter().filter(|it| it.has_reached()).map(|it| it.origin).collect();
+        let loads = timeline(scenario, &self.session.shared.recorder.select(&is_shown)).loads;
+        let last_reads = self.last_reads();
         for ((origin, name, begun), strikes) in self.groups() {
-            let hits: Vec<&Strike> = strikes.iter().copied().filter(|it| it.has_reached()).collect();
-            let empty: BTreeSet<&String> = strikes.iter().flat_map(|it| &it.empty_nodes).collect();
-            let at = begun.map(|at| format!(" at {:.3} s", at.as_secs_f64())).unwrap_or_default();
             let fault = format!("the fault `{}`", name_text(name));
-            let (line, placed) = match origin {
-                FaultOrigin::Step(step) => {
-                    (Some(scenario.steps[step].line), format!("{fault} of step {}", step + 1))
+            let (part, placed) = match origin {
+                FaultOrigin::Step(step) => (Part::Step(step), format!("{fault} of step {}", step + 1)),
+                FaultOrigin::Nemesis(index) => {
+                    let at = begun.map(|at| format!(" at {:.3} s", at.as_secs_f64())).unwrap_or_default();
+                    (Part::Nemesis(index), format!("{fault} of the nemesis{at}"))
                 }
-                FaultOrigin::Nemesis(_) => (None, format!("{fault} of the nemesis{at}")),
                 FaultOrigin::Manual => continue,
             };
-            if let Some(first) = hits.first() {
-                let blind = last_reads.iter().filter(|(_, last)| *last <= first.begun);
-                let blind = blind.map(|(what, _)| format!("no {what} was answered once {placed} had begun"));
-                gaps.extend(self.unmet(&hits, &placed, &loads).into_iter().chain(blind).map(Gap::warning));
-            } else if let Some(empty) = listed(empty.into_iter()) {
-                gaps.push(Gap::warning(format!("{placed} did nothing: no process or load runs on {empty}")));
-            } else if line.is_some() {
-                gaps.push(idle(&fault, line));
-            } else if effective.contains(&origin) && !failed_commands.contains(name) {
-                gaps.push(Gap::warning(format!("{placed} did nothing: it never struck, or nothing met it")));
+
+            let hits: Vec<&Strike> = strikes.iter().copied().filter(|it| it.has_reached()).collect();
+            if !hits.is_empty() {
+                gaps.extend(self.unseen(&hits, &placed, &last_reads));
+                self.note_unmet_loads(&hits, &placed, &loads);
+            } else if !failed_commands.contains_key(name) {
+                let empty: BTreeSet<&String> = strikes.iter().flat_map(|it| &it.empty_nodes).collect();
+                let is_written = matches!(part, Part::Step(_)) || begun.is_some();
+                let why = match listed(empty.into_iter()) {
+                    Some(empty) => format!("{placed} did nothing: no process or load runs on {empty}"),
+                    None if is_written => format!("{placed} did nothing: no packet or node met it"),
+                    None => format!("{placed} did nothing: it never struck, or nothing met it"),
+                };
+                if is_written {
+                    gaps.push(Gap::idle_fault(part, why));
+                } else if effective.contains(&origin) {
+                    self.session.note(why);
+                }
             }
         }
 
-        gaps.extend(effective.iter().filter_map(|it| self.unstruck(*it)).map(Gap::warning));
+        for index in 0..scenario.nemeses.len() {
+            let origin = FaultOrigin::Nemesis(index);
+            let why = if effective.contains(&origin) {
+                self.unstruck(origin)
+            } else {
+                Some("the nemesis did nothing: no packet or node met it".to_owned())
+            };
+            match why {
+                Some(why) if scenario.has_added_faults() => {
+                    self.session.note(RemarkKind::MissedAim.saying(why));
+                }
+                why => gaps.extend(why.map(|why| Gap::idle_fault(Part::Nemesis(index), why))),
+            }
+        }
+
         let crashes = self.all.iter().filter(|it| it.is_crash && it.has_reached());
         let crashes: Vec<Duration> = crashes.map(|it| it.begun).collect();
-        gaps.extend(
-            self.clients
-                .checkers()
-                .into_iter()
-                .filter_map(|it| unseen_loss(self.clients, it, &crashes))
-                .map(Gap::warning),
-        );
-        let nemeses = (0..scenario.nemeses.len()).map(FaultOrigin::Nemesis);
-        gaps.extend(nemeses.filter(|it| !effective.contains(it)).map(|_| idle("the nemesis", None)));
-        gaps.extend(self.session.faults.misses().into_iter().map(|(name, (count, why))| {
-            let strikes = plural(count, "strike");
-            let text = format!("the fault `{}` missed its aim in {strikes}: {why}", name_text(&name));
-            Gap::Warning(RemarkKind::MissedAim.saying(text))
-        }));
+        for checker in self.clients.judged() {
+            gaps.extend(
+                unseen_loss(self.clients, checker, &crashes).map(|why| self.clients.gap(checker, &why)),
+            );
+        }
+        gaps.extend(self.blunt_power_cuts());
+        self.note_misses();
+        gaps
+    }
+
+    /// The checkers whose clients could not have seen what these strikes of a fault have done.
+    fn unseen(&self, hits: &[&Strike], fault: &str, last_reads: &[LastRead<'_>]) -> Vec<Gap> {
+        let meets = |of: &Times<'_>, strike: &Strike| {
+            // A crash is tested by the operations on both sides, however short it is.
+            of.during(strike) > 0 || strike.is_crash && of.surround(strike)
+        };
+        let unseen = last_reads.iter().filter_map(|LastRead { checker, what, begun }| {
+            if *begun <= hits[0].begun {
+                let why = format!(
+                    "no {what} of `{checker}` was answered once {fault} had begun; let the clients work after it"
+                );
+                return Some(self.clients.gap(checker, &why));
+            }
+
+            let clients = || self.times.iter().filter(|of| of.log.checker == *checker);
+            // A short fault may fall between two operations, and still show in the later ones.
+            let is_long = |strike: &Strike| strike.ended.is_none_or(|ended| ended >= strike.begun + LONG_FAULT);
+            let could_work = hits.iter().any(|it| is_long(it) && clients().any(|of| it.spares(&of.log.node)));
+            let has_worked = hits.iter().any(|strike| clients().any(|of| meets(of, strike)));
+            let why = format!("no client of `{checker}` had an operation during {fault}; let the clients work during it");
+            (could_work && !has_worked).then(|| self.clients.gap(checker, &why))
+        });
+        unseen.collect()
+    }
+
+    /// A load may be there only to write what an audit reads after the fault, so this is no gap.
+    fn note_unmet_loads(&self, hits: &[&Strike], fault: &str, loads: &[Stretch]) {
+        let meets = |load: &Stretch, strike: &Strike| {
+            let ended = strike.ended.filter(|_| strike.effect != Effect::Instant);
+            load.ended_s.is_none_or(|ended_s| ended_s > strike.begun.as_secs_f64())
+                && ended.is_none_or(|ended| ended.as_secs_f64() > load.measured_s)
+        };
+        let is_met = loads.iter().any(|load| hits.iter().any(|strike| meets(load, strike)));
+        if self.times.is_empty() && !loads.is_empty() && !is_met {
+            self.session.note(format!("no load measured during {fault}"));
+        }
+    }
+
+    /// Says so if the power cuts could not lose anything, and so were only crashes.
+    fn blunt_power_cuts(&self) -> Option<Gap> {
+        let cut = self.all.iter().find(|it| it.is_power_cut && it.has_reached())?;
+        let why = self.session.shared.folders.files()?.why_not_cut()?;
+        let part = match cut.origin {
+            FaultOrigin::Step(index) => Some(Part::Step(index)),
+            FaultOrigin::Nemesis(index) if !self.session.scenario.has_added_faults() => {
+                Some(Part::Nemesis(index))
+            }
+            FaultOrigin::Nemesis(_) | FaultOrigin::Manual => None,
+        };
+        // It may also be the cause of a failure, as in a test that expects a loss.
+        let Some(part) = part.filter(|_| !self.session.has_findings()) else {
+            self.session.note(RemarkKind::NotCut.saying(why));
+            return None;
+        };
+        Some(Gap::idle_fault(part, why))
+    }
+
+    fn note_misses(&self) {
+        let Session { scenario, shared, world, faults, .. } = self.session;
+        for (name, (count, why)) in faults.misses() {
+            let text = format!(
+                "the fault `{}` missed its aim in {}: {why}",
+                name_text(&name),
+                plural(count, "strike")
+            );
+            self.session.note(RemarkKind::MissedAim.saying(text));
+        }
+
         // Other OS processes do not report their fault points.
         if scenario.fault_points > 0.0 && runs_programs(*world) {
             self.session.note(format!(
                 "the world `{world}` does not count fault points, so none may have fired; `sim` counts them"
             ));
         } else if scenario.fault_points > 0.0 && shared.instruments.fired().is_empty() {
-            gaps.push(Gap::warning("`fault_points` did nothing: no fault point has fired".to_owned()));
+            let why = "`fault_points` did nothing: no fault point has fired";
+            self.session.note(RemarkKind::MissedAim.saying(why.to_owned()));
         }
-        gaps
     }
 
-    /// Says which clients, or that the loads, have met none of these strikes of a fault.
-    fn unmet(&self, hits: &[&Strike], fault: &str, loads: &[Stretch]) -> Option<String> {
-        if self.times.is_empty() && !loads.is_empty() {
-            let meets = |load: &Stretch, strike: &Strike| {
-                let ended = strike.ended.filter(|_| strike.effect != Effect::Instant);
-                load.ended_s.is_none_or(|ended_s| ended_s > strike.begun.as_secs_f64())
-                    && ended.is_none_or(|ended| ended.as_secs_f64() > load.measured_s)
-            };
-            let is_met = loads.iter().any(|load| hits.iter().any(|strike| meets(load, strike)));
-            return (!is_met).then(|| format!("no load measured during {fault}"));
-        }
-
-        // A client without any operation has a message of its own.
-        let idle = self.times.iter().filter(|of| {
-            !of.ends.is_empty()
-                && hits.iter().any(|strike| strike.spares(&of.log.node))
-                && hits
-                    .iter()
-                    .all(|strike| of.during(strike) == 0 && !(strike.is_crash && of.surround(strike)))
-        });
-        listed(idle.map(|of| &of.log.label)).map(|idle| format!("{idle} had no operation during {fault}"))
-    }
-
-    /// For each checker: what could show the damage of a fault, and when the last such operation began.
-    fn last_reads(&self) -> Vec<(String, Duration)> {
-        let last_of = |checker: &str| {
+    fn last_reads(&self) -> Vec<LastRead<'a>> {
+        let last_of = |checker: &'a str| {
             let reads = self.clients.most_shown(checker) > Shows::Nothing;
             let operations = self.clients.operations(checker);
             let telling = operations
                 .filter(|it| if reads { it.shows > Shows::Nothing } else { it.end == End::Answered });
-            let last = Duration::from_nanos(telling.map(|it| it.begun_ns).max()?);
-            Some((format!("{} of `{checker}`", if reads { "read" } else { "operation" }), last))
+            let begun = Duration::from_nanos(telling.map(|it| it.begun_ns).max()?);
+            Some(LastRead { checker, what: if reads { "read" } else { "operation" }, begun })
         };
-        self.clients.checkers().into_iter().filter_map(last_of).collect()
+        self.clients.judged().filter_map(last_of).collect()
     }
+}
+
+/// The last operation of a checker that could show the damage of a fault.
+struct LastRead<'a> {
+    checker: &'a str,
+    /// The word for such operations.
+    what: &'static str,
+    begun: Duration,
 }
 
 /// The operations of a client, prepared for counting them by time.
@@ -310,22 +386,10 @@ impl RunReport {
 /// Whether a node has no part in the service: not as a member of the cluster, and not with a process or a load.
 fn is_empty(scenario: &Scenario, node: &str) -> bool {
     // Programs make no use of the cluster, so a member without one serves nothing either.
-    let has_only_programs = scenario.programs().next().is_some() && scenario.has_only_commands();
-    scenario.node(node).is_some_and(|it| !it.cluster || has_only_programs)
+    scenario.node(node).is_some_and(|it| !it.cluster || has_only_programs(scenario))
         && scenario.processes.iter().all(|it| it.on != node)
         && scenario.loads.iter().all(|it| it.from != node && it.also_from.iter().all(|from| from != node))
         && !scenario.steps.iter().any(|step| matches!(&step.action, Action::Spawn(it) if it.on == node))
-}
-
-fn idle(what: &str, line: Option<usize>) -> Gap {
-    let message = format!("{what} did nothing: no packet or node met it");
-    Gap::IdleFault(Finding { line, ..Finding::new(Outcome::Invalid, Subject::Fault { name: None }, message) })
-}
-
-fn never_succeeded(name: &str) -> Gap {
-    let message =
-        format!("the fault `{}` did nothing: its command has succeeded in no strike", name_text(name));
-    Gap::IdleFault(Finding::new(Outcome::Invalid, Subject::Fault { name: None }, message))
 }
 
 fn faults(session: &Session) -> Vec<Strike> {
@@ -347,6 +411,7 @@ fn faults(session: &Session) -> Vec<Strike> {
             nodes: if has_hit_nodes { record.nodes } else { Vec::new() },
             empty_nodes: Vec::new(),
             is_crash,
+            is_power_cut: of_nodes == Some(NodeFault::PowerCut),
             command: if let Some(NodeFault::Command { index, .. }) = of_nodes { Some(index) } else { None },
             effect: match of_nodes {
                 Some(fault) if fault.is_instant() => Effect::Instant,
@@ -359,29 +424,40 @@ fn faults(session: &Session) -> Vec<Strike> {
 }
 
 /// The steps after which a service has lost what it had in memory.
-fn ending_steps(session: &Session) -> Vec<Strike> {
+fn ending_steps(session: &Session, clients: &Clients<'_>) -> Vec<Strike> {
     let results = session.results.lock();
     let steps = session.scenario.steps.iter().zip(&results.step_starts).enumerate();
-    let strikes = steps.map(|(index, (step, begun))| Strike {
-        origin: FaultOrigin::Step(index),
-        name: step.id.as_deref().unwrap_or(step.verb).to_owned(),
-        begun: *begun,
-        ended: Some(*begun),
-        packets: 0,
-        nodes: struck_nodes(session, &step.action, &results.steps[index]),
-        empty_nodes: Vec::new(),
-        is_crash: true,
-        command: None,
-        effect: Effect::Instant,
+    let strikes = steps.map(|(index, (step, begun))| {
+        let ended = results.step_starts.get(index + 1).copied().or(results.steps_ended).unwrap_or(*begun);
+        let operations = clients.logs.iter().flat_map(|log| &log.operations);
+        let mut later = operations.filter(|it| Duration::from_nanos(it.begun_ns) > ended);
+        let mut goes_on = || later.nth(OPERATIONS_AFTER_STOP_MIN - 1).is_some();
+
+        // A server answers while it shuts down.
+        let is_stop = matches!(step.action, Action::Stop(_));
+        let begun = if is_stop { ended } else { *begun };
+        Strike {
+            origin: FaultOrigin::Step(index),
+            name: step.id.as_deref().unwrap_or(step.verb).to_owned(),
+            begun,
+            ended: Some(begun),
+            packets: 0,
+            nodes: struck_nodes(session, &step.action, &results.steps[index], is_stop && goes_on()),
+            empty_nodes: Vec::new(),
+            is_crash: true,
+            is_power_cut: false,
+            command: None,
+            effect: Effect::Instant,
+        }
     });
     strikes.filter(Strike::has_reached).collect()
 }
 
 /// The nodes on which a step has ended the service.
-fn struck_nodes(session: &Session, action: &Action, state: &StepState) -> Vec<String> {
+fn struck_nodes(session: &Session, action: &Action, state: &StepState, clients_go_on: bool) -> Vec<String> {
     match action {
-        // A node that stays stopped has only been shut down, and no recovery is left to test.
-        Action::Stop(_) => {
+        // A run that ends with a stop has only shut the node down, and no recovery is left to test.
+        Action::Stop(_) if !clients_go_on => {
             state.ended_nodes.iter().filter(|node| session.cluster.is_running(node)).cloned().collect()
         }
         Action::Exit { to: Address::Label(label), .. } if state.has_succeeded() => {

@@ -47,7 +47,7 @@ fn counter(way: &str, syncs: bool, keys: &str) -> Project {
     let strikes: Vec<String> = (0..80).zip(aims.cycle()).map(strike).collect();
     Project::with_text(&format!(
         "{NODE}\n{keys}\nprocess = [{{ on = 'n', behaviour = 'counter', args = {{ way = '{way}', syncs = {} }} }}]\n\
-         nemesis = [{{ strikes = [{}] }}]\nstep = [{{ sleep = '6200ms' }}]\n\
+         nemesis = [{{ tolerate = ['idle-faults'], strikes = [{}] }}]\nstep = [{{ sleep = '6200ms' }}]\n\
          expect = [{{ id = 'kept', history = 'kept' }}, {{ id = 'calm', history = 'no-panic' }}]",
         u8::from(syncs),
         strikes.join(",\n")
@@ -223,7 +223,7 @@ pub(crate) fn a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages()
     let idle = Project::with_text(&format!(
         "{NODE}\nstep = [{{ fault = {{ disk-full = 'n' }} }}, {{ sleep = '1s' }}]"
     ));
-    assert!(idle.suite("regatta run", 2).contains("the fault `disk-full` did nothing"));
+    assert!(idle.suite("regatta run", 2).contains("the fault `disk-full` of step 1 did nothing"));
 }
 
 pub(crate) fn power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen() {
@@ -242,8 +242,10 @@ pub(crate) fn power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen() {
         );
     }
 
-    let without_files = Project::with_text(&format!("{NODE}\nstep = [{POWER_CUT}, {{ sleep = '1s' }}]"));
-    assert!(without_files.suite("regatta run", 0).contains("so a power cut was only a crash"));
+    let sink = "process = [{ on = 'n', behaviour = 'sink' }]";
+    let without_files =
+        Project::with_text(&format!("{NODE}\n{sink}\nstep = [{POWER_CUT}, {{ sleep = '1s' }}]"));
+    assert!(without_files.suite("regatta run", 2).contains("so a power cut was only a crash"));
     assert!(
         without_files.suite("regatta run --world inproc", 69).contains("needs the world `sim`, on Linux")
     );
@@ -284,24 +286,23 @@ pub(crate) fn a_failed_run_says_what_each_file_has_lost_and_keeps_the_files() {
     assert_eq!(fs::read_dir(temporary.path()).expect("it is there").count(), 0);
 }
 
-pub(crate) fn explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewhere() {
+pub(crate) fn explore_cuts_the_power_of_a_service_with_files_unless_its_file_opts_out() {
     let file = |level: &str, keys: &str| {
         Project::with_text(&format!(
             "{NODE}\n{keys}\nprocess = [{{ on = 'n', behaviour = 'counter', args = {{ way = 'sqlite WAL {level}' }} }}]\n\
              step = [{{ sleep = '100ms' }}]\nexpect = [{{ id = 'whole', history = 'whole' }}]"
         ))
     };
-    let allowed = "disk_faults = ['power-cut']";
+    let spared = "disk_faults = []";
     let explore = "regatta explore --seeds 1..8 --fail-fast --report out";
 
-    let output = file("NORMAL", "").suite(explore, 0);
-    assert!(output.contains("no power cut has tested") && !output.contains("power-cut "), "{output}");
-    let output = file("FULL", allowed).suite(explore, 0);
-    assert!(output.contains("situations  1 of 1 reached"), "{output}");
-    assert!(output.contains("power-cut") && !output.contains("no power cut has tested"), "{output}");
-    file("NORMAL", "").suite(&format!("{explore} --faults power-cut --no-shrink"), 1);
+    let output = file("NORMAL", spared).suite(explore, 0);
+    assert!(!output.contains("power-cut"), "{output}");
+    let output = file("FULL", "").suite(explore, 0);
+    assert!(output.contains("situations  1 of 1 reached") && output.contains("power-cut"), "{output}");
+    file("NORMAL", spared).suite(&format!("{explore} --faults power-cut --no-shrink"), 1);
 
-    let output = file("NORMAL", allowed).suite(explore, 1);
+    let output = file("NORMAL", "").suite(explore, 1);
     assert!(output.contains("a start has found its files lost") && output.contains("shrunk to"), "{output}");
 }
 

@@ -29,7 +29,7 @@ fn act(setup: &Setup) {
             "sleep" => thread::sleep(Duration::from_secs(2)),
             "worker" => _ = thread::spawn(|| panic!("the worker has a bug")).join(),
             "assertion" => regatta::always!(black_box(false), "the stock is not negative"),
-            "panic" => panic!("it does not open: {text}"),
+            "panic" => panic!("it does not open: {error}", error = black_box(text)),
             "key" => panic!("missing key: {text}"),
             "chain" => panic!("it does not open\n\nCaused by:\n    0: no log\n    1: {text}"),
             _ => exit(1),

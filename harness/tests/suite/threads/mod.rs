@@ -211,8 +211,7 @@ pub(crate) fn a_thread_that_never_waits_is_not_stopped_within_the_standard_outpu
 
 pub(crate) fn a_thread_outside_of_the_simulation_can_wake_a_task_and_a_thread() {
     // Virtual time does not wait for that thread, so the client has to use up some real time.
-    let steps =
-        "timeout = '2h'\nstep = [{ await = \"nodes.exists(n, 'answered' in n.states)\", within = '1h' }]";
+    let steps = "timeout = '2h'\ntolerate = ['wrong-answers']\nstep = [{ await = \"nodes.exists(n, 'answered' in n.states)\", within = '1h' }]";
     ended(project("asks outside", PINGER, steps).command("regatta run").env(WITH_OUTSIDE, "1"), 0);
 }
 

@@ -33,7 +33,7 @@ pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&Scena
         }
         @if !scenario.expectations.is_empty() {
             (card("expectations", "Expectations", &html! {
-                ul.list { @for (it, stage) in scenario.expectations.iter().zip(&state.expectations) { (item(*stage, Some(&it.id), it.line, it.kind)) } }
+                ul.list { @for (it, stage) in scenario.expectations.iter().zip(&state.expectations) { (item(*stage, Some(&it.id), it.line.unwrap_or_default(), it.kind)) } }
             }))
         }
     }

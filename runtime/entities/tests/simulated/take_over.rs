@@ -23,6 +23,8 @@ async fn insist(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
     let counters = Kind::<Counter>::new(node.runtime());
     let limit = Duration::from_millis(setup.number("limit_ms", 7_000));
+    setup.report_state("failed", false);
+    setup.report_state("late", false);
     inbox.next().await;
 
     let keep_calling = async |number: u64| {
@@ -46,6 +48,7 @@ async fn insist(mut inbox: Inbox, setup: Setup) {
 /// From its first message on, uses confirmed names as locks, with a pause of 10 ms. Has the state `refused` once it has not got one.
 async fn locker(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
+    setup.report_state("refused", false);
     inbox.next().await;
 
     for number in 0_u64.. {

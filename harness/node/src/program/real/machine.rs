@@ -1,18 +1,21 @@
 //! Starts commands as children of the node's own process, and signals their groups.
 
+use std::any::Any;
 use std::ffi::OsString;
 use std::io::{self, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{OptionFuture, join3};
 use regatta_text::files;
-use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpgid};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
+use super::adoption::Adoption;
 use super::processes::Processes;
 use super::spent::SpentTime;
 use super::timed_output::TimedOutput;
@@ -116,6 +119,15 @@ impl Group for RealGroup {
 
     fn has_processes(&self) -> bool {
         test_kill_process_group(self.id).is_ok()
+    }
+
+    fn adopt_orphans(&self) -> Option<Box<dyn Any + Send>> {
+        Some(Box::new(Adoption::begin()))
+    }
+
+    fn take_orphans(&self) -> Vec<ExitStatus> {
+        let ended = std::iter::from_fn(|| waitpgid(self.id, WaitOptions::NOHANG).ok().flatten());
+        ended.map(|(_, status)| ExitStatus::from_raw(status.as_raw())).collect()
     }
 
     fn drain(&self) {

@@ -8,6 +8,7 @@
 //! | `spent` | keeps the processor time of programs that have ended |
 //! | `freeze` | stops all programs of the node |
 
+mod adoption;
 mod freeze;
 mod machine;
 mod processes;

@@ -23,6 +23,8 @@ use super::mounts::{Access, Bind, Mounts};
 /// The id of the user and the group `nobody`. A node sees it in place of root's, which PostgreSQL and others refuse.
 /// For the machine's files, the node is still root.
 const NOBODY: u32 = 65_534;
+/// So many of the settings, at their start, map the user.
+const OF_THE_USER: usize = 3;
 
 /// All that the new process needs, prepared.
 pub(super) struct Entrance {
@@ -75,6 +77,17 @@ impl Entrance {
         self.did("opening a packet socket", self.send_sockets())?;
         // SAFETY: as for this function.
         self.did("starting the node", unsafe { init::leave_init(self.control.as_fd()) })
+    }
+
+    /// Gives the process only the files of a node. It keeps the machine's network and processes.
+    ///
+    /// # Safety
+    /// As for [`enter`](Self::enter).
+    pub(super) unsafe fn enter_files(&self) -> io::Result<()> {
+        // SAFETY: the table of descriptors stays shared, and there is no other thread.
+        unsafe { unshare_unsafe(UnshareFlags::NEWUSER | UnshareFlags::NEWNS) }?;
+        self.settings[..OF_THE_USER].iter().try_for_each(|(file, text)| write(file, text))?;
+        self.mount_files()
     }
 
     fn mount_files(&self) -> io::Result<()> {

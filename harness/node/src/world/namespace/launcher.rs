@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use regatta_os::NodeIndex;
 use regatta_os::mounts::real;
 use regatta_scenario::Scenario;
+use regatta_scenario::document::VIEW_VARIABLE;
 use regatta_scenario::model::Action;
 
 use super::folder::RunFolder;
@@ -29,7 +30,7 @@ use crate::world::process::{ASK_VERSION, Enclosure as _, Launched, Launcher, NOD
 use crate::world::shared_paths::{self, SharedPaths};
 
 /// What to do where a machine cannot be made. Each of these systems fails at another stage.
-const REMEDY: &str = "it needs Linux 5.12 with the module veth, and user namespaces without privileges\n\
+pub(super) const REMEDY: &str = "it needs Linux 5.12 with the module veth, and user namespaces without privileges\n\
     on Ubuntu 24.04: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0\n\
     in Docker: docker run --privileged\n\
     elsewhere: sudo sysctl user.max_user_namespaces=10000";
@@ -41,6 +42,8 @@ pub struct NamespaceLauncher {
     shared: SharedPaths,
     /// The data folders, and the entries of `shared_paths`.
     writable: BTreeSet<PathBuf>,
+    /// In the base of a gate: the files that the nodes see in the place of the working tree.
+    replaced: Vec<(PathBuf, PathBuf)>,
     machines: Mutex<Vec<Arc<Machine>>>,
     /// `None` once the run is over.
     folder: Mutex<Option<RunFolder>>,
@@ -50,7 +53,12 @@ impl NamespaceLauncher {
     /// Prepares a run. It has to be [closed](Self::close).
     pub fn open(scenario: Arc<Scenario>, seed: u64) -> io::Result<Self> {
         let folder = RunFolder::new(&shared_paths::hosts(&scenario, address_of))?;
-        let shared = SharedPaths::of(&scenario, &folder.data());
+        let replaced: Vec<(PathBuf, PathBuf)> = match std::env::var_os(VIEW_VARIABLE) {
+            Some(file) => serde_json::from_slice(&std::fs::read(file)?)?,
+            None => Vec::new(),
+        };
+        let mut shared = SharedPaths::of(&scenario, &folder.data());
+        replaced.first().inspect(|(_, working_tree)| shared.add(working_tree));
         let writable = shared_paths::listed(&scenario).chain([folder.data()]).map(real).collect();
         let folder = Mutex::new(Some(folder));
         Ok(Self {
@@ -58,6 +66,7 @@ impl NamespaceLauncher {
             switch: Switch::start(seed)?,
             shared,
             writable,
+            replaced,
             machines: Mutex::default(),
             folder,
         })
@@ -126,6 +135,7 @@ impl NamespaceLauncher {
             name,
             &shared.visible,
             &self.writable,
+            &self.replaced,
         );
         let mounts =
             mounts.map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;

@@ -21,7 +21,9 @@
 //! | `packet`, `switch` | reads packets; passes, delays or drops them |
 //! | `machine` | one start of a node |
 //! | `launcher` | the machines of a run |
+//! | `build` | builds the base of a gate, with the files of a node |
 
+mod build;
 mod enter;
 mod folder;
 mod init;
@@ -32,4 +34,5 @@ mod mounts;
 mod packet;
 mod switch;
 
+pub use build::build_confined;
 pub use launcher::NamespaceLauncher;

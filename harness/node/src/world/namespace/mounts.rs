@@ -43,11 +43,13 @@ pub(super) enum Access {
 
 impl Mounts {
     /// As on a machine that restarts, `/tmp` keeps its files, and `/run` and `/dev/shm` lose them.
+    /// `replaced` has the files and folders that appear in the place of others.
     pub(super) fn prepare(
         folder: &RunFolder,
         node: &str,
         visible: &Visible,
         writable: &BTreeSet<PathBuf>,
+        replaced: &[(PathBuf, PathBuf)],
     ) -> io::Result<Self> {
         let machine = folder.machine(node);
         let mut own_folders = visible.prepare(&machine)?;
@@ -68,6 +70,9 @@ impl Mounts {
             for path in &own.shared {
                 binds.push(Bind::new(path, path, Access::ReadOnly)?);
             }
+        }
+        for (source, place) in replaced {
+            binds.push(Bind::new(source, place, Access::ReadOnly)?);
         }
         for path in writable.iter().filter(|path| path.parent().is_some()) {
             binds.push(Bind::new(path, path, Access::Unchanged)?);

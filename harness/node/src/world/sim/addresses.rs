@@ -1,11 +1,12 @@
 //! Gives the nodes of a scenario their names and addresses.
 
 use regatta_os::sockets::Subnet;
+use regatta_scenario::model::NO_PANIC;
 use regatta_scenario::model::{JEPSEN, Rule, Scenario};
 
 use super::Sim;
 use crate::behaviour::SharedState;
-use crate::history::{ANSWERS_AGAIN, NO_PANIC};
+use crate::history::ANSWERS_AGAIN;
 
 /// The built-in checkers that a file with only programs has, or gets from `explore`.
 const FOR_PROGRAMS: [&str; 3] = [JEPSEN, ANSWERS_AGAIN, NO_PANIC];

@@ -94,11 +94,6 @@ impl Sim {
         self.system.escaped().causes()
     }
 
-    /// The sentence among the [`escapes`](Self::escapes) about real threads, if the service has started any.
-    pub fn real_threads(&self) -> Option<String> {
-        self.system.escaped().cause(&regatta_os::linked::Escape::Thread)
-    }
-
     /// What limits the worth of the run, each as a sentence.
     pub fn notes(&self) -> Vec<String> {
         let remarks = self.system.with_sockets(|sockets| sockets.stack.remarks.notes(&sockets.stack.hosts));

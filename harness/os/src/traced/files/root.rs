@@ -15,7 +15,7 @@ use regatta_text::name_text;
 use super::paths::below_root;
 use super::system_files;
 use crate::files::Files;
-use crate::mounts::{RUN, SHARED_MEMORY, TMP, own_run, real};
+use crate::mounts::{RUN, SHARED_MEMORY, TMP, own_run, own_tmp, real, remove_tree};
 use crate::traced::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
@@ -72,6 +72,10 @@ impl Root {
         let machine = all_data.join(MACHINES).join(node);
         let data = Path::new(DATA).join(node);
         files.show(|shown| shown.forget_tree(own_run(&machine)));
+        if files.take_power_cut(host_name) {
+            files.show(|shown| shown.forget_tree(own_tmp(&machine)));
+            remove_tree(&own_tmp(&machine))?;
+        }
 
         let mut builder = Builder::new(init, machine.join("root"))?;
         builder.add_host(&layout.project)?;

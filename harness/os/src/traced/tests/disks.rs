@@ -38,7 +38,7 @@ fn a_power_cut_keeps_what_any_call_has_synced_and_can_lose_all_else() {
 }
 
 #[test]
-fn a_restart_keeps_inode_numbers_and_tmp_and_empties_run_and_shared_memory() {
+fn a_power_cut_keeps_inode_numbers_and_empties_tmp_and_run_and_shared_memory() {
     let mut rig = Rig::new(1);
     let machine = rig.boot("a");
     let number =
@@ -48,7 +48,7 @@ fn a_restart_keeps_inode_numbers_and_tmp_and_empties_run_and_shared_memory() {
     assert_eq!(shell(&mut rig, other, find), "");
 
     let machine = rig.power_cut(machine);
-    assert_eq!(shell(&mut rig, machine, find), "/tmp/x\n");
+    assert_eq!(shell(&mut rig, machine, find), "");
     assert_eq!(shell(&mut rig, machine, "stat -c '%d %i %y' file"), number);
 }
 

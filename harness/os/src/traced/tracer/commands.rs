@@ -11,6 +11,7 @@ use std::task::{Poll, Waker};
 
 use rustix::io::Errno;
 
+use super::kernel::Process;
 use super::{Kernel, ProcessId, Tracer};
 use crate::traced::host::Tracee;
 use crate::traced::{ChildId, Command, MachineId, Puppet, SignalSet, Sink, Stream};
@@ -21,6 +22,8 @@ pub(super) struct Child {
     /// The first process also names the process group, even after its end.
     group: Tracee,
     status: Option<ExitStatus>,
+    /// How the members of its group have ended that have outlived their parents and the first process.
+    orphans: Vec<ExitStatus>,
     waker: Option<Waker>,
     /// For each [`Stream`], while a process descends from the command.
     sinks: Option<[Sink; 2]>,
@@ -35,8 +38,14 @@ impl Tracer {
         let mut puppet = kernel.init(machine).ok_or_else(|| io::Error::other("its node is down"))?.fork(0)?;
         let id = ChildId(kernel.next_id());
         let first = kernel.add_process(machine, id, puppet.tracee);
-        let child =
-            Child { first, group: puppet.tracee, status: None, waker: None, sinks: Some([stdout, stderr]) };
+        let child = Child {
+            first,
+            group: puppet.tracee,
+            status: None,
+            orphans: Vec::new(),
+            waker: None,
+            sinks: Some([stdout, stderr]),
+        };
         kernel.children.insert(id, child);
 
         let started = parts
@@ -93,8 +102,18 @@ impl Kernel {
         self.processes.iter().filter(|(_, it)| it.child == child).map(|(id, _)| *id).collect()
     }
 
+    pub(crate) fn take_orphans(&mut self, child: ChildId) -> Vec<ExitStatus> {
+        self.children.get_mut(&child).map(|it| std::mem::take(&mut it.orphans)).unwrap_or_default()
+    }
+
+    /// Whether a process without a parent is a member of its command's group, and has outlived the first process.
+    pub(super) fn is_left_in_group(&self, process: ProcessId) -> bool {
+        let Process { child, tracee, .. } = self.process(process);
+        self.children.get(child).is_some_and(|it| it.status.is_some() && tracee.group() == Some(it.group))
+    }
+
     /// A process that descends from a command has been removed.
-    pub(super) fn report_exit(&mut self, id: ChildId, process: ProcessId, status: i32) {
+    pub(super) fn report_exit(&mut self, id: ChildId, process: ProcessId, status: i32, is_orphan: bool) {
         let Some(child) = self.children.get_mut(&id) else { return };
         if self.processes.values().all(|it| it.child != id) {
             child.sinks = None;
@@ -103,6 +122,8 @@ impl Kernel {
         if child.first == process && !self.report.is_halted() {
             child.status = Some(ExitStatus::from_raw(status));
             child.waker.take().into_iter().for_each(Waker::wake);
+        } else if is_orphan && !self.report.is_halted() {
+            child.orphans.push(ExitStatus::from_raw(status));
         }
     }
 }

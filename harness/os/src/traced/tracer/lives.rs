@@ -142,6 +142,7 @@ impl Tracer {
         let Self { kernel, parts } = self;
         let Process { machine, child, .. } = *kernel.process(id);
         let parent = kernel.parent_of(id);
+        let is_orphan = parent.is_none() && kernel.is_left_in_group(id);
         let threads = kernel.process(id).threads.clone();
 
         // Linux reports the main thread last, with the status of the process.
@@ -169,7 +170,7 @@ impl Tracer {
         if let Some(init) = kernel.init(machine) {
             init.reap_children();
         }
-        kernel.report_exit(child, id, status);
+        kernel.report_exit(child, id, status, is_orphan);
     }
 }
 

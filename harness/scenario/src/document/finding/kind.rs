@@ -61,6 +61,14 @@ pub enum Kind {
     WrongClient(String),
     /// The clients of the checker with this name got fewer answers than `answered` demands.
     TooFewAnswers(String),
+    /// A client gets few answers, although the service has had time to recover.
+    FewAnswers,
+    /// An operation does not end.
+    Hang,
+    /// Operations are no longer answered: those of this kind, or else all.
+    NoRecovery(Option<String>),
+    /// A load has lost requests although no fault was in force.
+    LostRequests,
     /// The load with this id gets no accepted response after the faults.
     UnansweredLoad(String),
     /// The body of a response is wrong, for this reason.
@@ -182,7 +190,7 @@ pub enum Ending {
         /// Its status.
         status: String,
     },
-    /// A `command` has ended its shutdown with a status that `stop_status` lacks.
+    /// A `command` has ended its shutdown with a status that is not clean.
     UnlistedStatus {
         /// The name of its executable.
         name: String,
@@ -209,7 +217,10 @@ impl fmt::Display for Ending {
                 write!(f, "`{name}` has crashed in its shutdown, with {status}")
             }
             Self::UnlistedStatus { name, status, code } => {
-                write!(f, "`{name}` has ended its shutdown with {status}, and `stop_status` lacks {code}")
+                write!(
+                    f,
+                    "`{name}` has ended its shutdown with {status}; if that is clean, list it: `stop_status = {code}`"
+                )
             }
         }
     }

@@ -54,6 +54,11 @@ pub enum Subject {
     Argument,
     /// The operations of the clients.
     History,
+    /// The answers that some clients get.
+    Clients {
+        /// The name of their checker.
+        checker: String,
+    },
     /// The always-on check that no service or program ends by itself.
     Exit,
     /// The always-on check that the run makes progress.
@@ -131,6 +136,7 @@ impl fmt::Display for Subject {
             Self::Timeout => f.write_str("timeout"),
             Self::Argument => f.write_str("argument"),
             Self::History => f.write_str("history"),
+            Self::Clients { checker } => write!(f, "clients of `{}`", name_text(checker)),
             Self::Exit => f.write_str("always on: the program does not end"),
             Self::Standstill => f.write_str("always on: no standstill"),
             Self::Assertion { name } | Self::AlwaysOn { check: name } => write!(f, "always on: {name}"),

@@ -45,6 +45,18 @@ pub(super) fn migrate(name: &str, version: u64, document: &mut Value, file: Opti
     if name == "regatta.failure" && version < 6 {
         run::twice(document);
     }
+    match (name, version) {
+        ("regatta.run", ..5) => document.each("/scenarios", |run| as_notes(run, "/evidence/notes")),
+        ("regatta.explore", ..5) => document.each("/sources", |source| as_notes(source, "/notes")),
+        _ => {}
+    }
+}
+
+/// Adds the warnings, which a pass could have up to version 4, to the notes at this place.
+fn as_notes(document: &mut Earlier<'_>, place: &str) {
+    let Some(Value::Array(mut all)) = document.take("/warnings") else { return };
+    all.extend(document.get(place).as_array().into_iter().flatten().cloned());
+    document.set(place, all);
 }
 
 fn is_first_shape(document: &Earlier<'_>) -> bool {

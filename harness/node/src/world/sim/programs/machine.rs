@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -204,6 +205,10 @@ impl Group for SimGroup {
 
     fn has_processes(&self) -> bool {
         self.tracer.has_processes(self.id)
+    }
+
+    fn take_orphans(&self) -> Vec<ExitStatus> {
+        self.tracer.take_orphans(self.id)
     }
 }
 

@@ -1,0 +1,38 @@
+"""Reads and writes the store, and prints a history. The argument names a weakness, or is `sound`."""
+
+import json
+import sys
+import time
+from http.client import HTTPConnection, HTTPException
+from itertools import count
+
+WEAKNESS = sys.argv[1]
+
+
+def operate(kind: str, key: int, value: int | None) -> None:
+    def say(stage: str, value: int | None) -> None:
+        print(json.dumps({"process": 0, "type": stage, "f": kind, "key": key, "value": value}), flush=True)
+
+    say("invoke", value)
+    store = HTTPConnection("db", timeout=None if WEAKNESS == "patient" else 0.5)
+    try:
+        store.request("GET" if value is None else "PUT", f"/{key}", None if value is None else str(value))
+        response = store.getresponse()
+        if response.status == 200:
+            say("ok", value or json.loads(response.read() or "0"))
+        else:
+            say("info", value)
+    except (OSError, HTTPException):
+        say("info", value)
+    time.sleep(0.1)
+
+
+# A client that is started again must not repeat its values.
+first = time.time_ns() // 1_000_000
+for turn in range(3) if WEAKNESS == "ends-early" else count():
+    if WEAKNESS == "new-keys":
+        operate("write", turn, first + turn)
+        operate("read", turn, None)
+    else:
+        operate("read", turn % 2, None)
+        operate("write", turn % 2, first + turn)

@@ -120,8 +120,8 @@ fn measure(
     if let Err(error) = SelfTest::read(&results, &suite.info.machine) {
         writeln!(terminal.err, "warning: the report leaves out the self-test: {error}");
     }
-    for warning in plan.dropped_gates(&suite.info.vocabulary) {
-        writeln!(terminal.err, "warning: {warning}");
+    for note in plan.dropped_gates(&suite.info.vocabulary) {
+        writeln!(terminal.err, "note: {note}");
     }
 
     let mut progress = Progress::new(terminal);

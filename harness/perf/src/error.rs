@@ -23,6 +23,9 @@ pub enum Error {
     /// What was asked for cannot be done, for this reason: the scenarios are unsuitable, or the base does not build.
     #[error("{0}")]
     Usage(String),
+    /// The two builds have nothing in common that a gate measures, for this reason.
+    #[error("{0}")]
+    Inconclusive(String),
     /// A build cannot run the scenario.
     #[error(transparent)]
     Trial(#[from] TrialError),
@@ -46,6 +49,7 @@ impl Error {
         match self {
             Self::Discover(_) | Self::Usage(_) => exit::USAGE,
             Self::Scenario(_) | Self::Document(_) => exit::BAD_FILE,
+            Self::Inconclusive(_) => exit::INVALID,
             Self::Trial(error) => error.exit_code(),
             Self::Io(_) => exit::INTERNAL,
         }

@@ -6,8 +6,7 @@
 //!
 //! The result is inconclusive if the base cannot run the scenario of `counts`, if valgrind or strace is missing, or if
 //! no metric could be compared with the base. A metric with `level = "warn"` that cannot be counted for the base does
-//! not fail the gate by itself. Neither does a missing tool if the tier `paired` runs, and neither `--tiers` nor
-//! `--counts` was given.
+//! not fail the gate by itself.
 
 use std::path::{Path, PathBuf};
 
@@ -112,7 +111,7 @@ impl Plan {
         [(Tier::Counts, self.method.counts()), (Tier::Paired, self.method.paired())]
     }
 
-    /// A warning for each metric that the base gates in the scenario of a tier that runs, and this build does not.
+    /// A note for each metric that the base gates in the scenario of a tier that runs, and this build does not.
     #[must_use]
     pub fn dropped_gates(&self, vocabulary: &Vocabulary) -> Vec<String> {
         let metrics = |cells: Vec<Scenario>| -> Vec<String> {
@@ -120,7 +119,7 @@ impl Plan {
             gates.map(|Gate { load, figure, .. }| format!("{load}.{figure}")).collect()
         };
 
-        let mut warnings = Vec::new();
+        let mut notes = Vec::new();
         for (_, file) in self.comparisons().into_iter().filter(|(tier, _)| self.runs(*tier)) {
             let text = self.base.as_ref().and_then(|base| text_at(base, file));
             let before = text.and_then(|text| scenario::load_stored(file, &text, vocabulary).ok());
@@ -130,10 +129,10 @@ impl Plan {
             let now = metrics(now);
             for metric in metrics(before.cells).into_iter().filter(|metric| !now.contains(metric)) {
                 let (metric, file) = (name_text(metric), name_text(file));
-                warnings.push(format!("`{metric}` is not compared: only the base has its gate in {file}"));
+                notes.push(format!("`{metric}` is not compared: only the base has its gate in {file}"));
             }
         }
-        warnings
+        notes
     }
 
     /// Refuses a plan that would leave out a comparison that it asks for, or that its base makes.

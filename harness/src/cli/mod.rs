@@ -4,6 +4,7 @@
 //! output, errors and notes to the standard error.
 
 mod check;
+mod confine;
 mod explore;
 mod interruption;
 mod orphans;

@@ -39,6 +39,8 @@ pub enum Verb {
     /// Write the names of this suite's behaviours and checkers, and how it was built, as JSON.
     #[command(hide = true)]
     Describe,
+    #[command(hide = true)]
+    Confine(super::confine::Confine),
 }
 
 impl Verb {
@@ -49,7 +51,7 @@ impl Verb {
         match self {
             Self::Run(run) => run.previous.revision_to_build(None),
             Self::Replay(replay) => replay.revision_to_build(),
-            Self::Check(_) | Self::Shrink(_) | Self::Describe => None,
+            Self::Check(_) | Self::Shrink(_) | Self::Describe | Self::Confine(_) => None,
         }
     }
 
@@ -59,7 +61,7 @@ impl Verb {
         match self {
             Self::Replay(replay) => replay.profile_to_build(),
             Self::Shrink(shrink) => shrink.profile_to_build(),
-            Self::Run(_) | Self::Check(_) | Self::Describe => None,
+            Self::Run(_) | Self::Check(_) | Self::Describe | Self::Confine(_) => None,
         }
     }
 
@@ -70,6 +72,7 @@ impl Verb {
             Self::Replay(replay) => replay.run(terminal),
             Self::Shrink(shrink) => shrink.run(terminal),
             Self::Check(check) => check.run(terminal),
+            Self::Confine(confine) => confine.run(terminal),
             Self::Describe => {
                 let info =
                     SuiteInfo { vocabulary: terminal.behaviours.vocabulary(), machine: Machine::this() };

@@ -32,6 +32,7 @@ mod processes;
 mod program;
 mod project;
 mod revision;
+mod view;
 
 use std::fs;
 use std::path::Path;

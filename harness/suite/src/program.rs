@@ -1,12 +1,12 @@
 //! The program of a suite. What measures starts it many times, and it may be built again meanwhile, so a copy is used.
 
 use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::{fs, io};
 
-use regatta_scenario::document::SuiteInfo;
+use regatta_scenario::document::{SuiteInfo, VIEW_VARIABLE};
 use regatta_scenario::{BuildCommand, files};
 use tempfile::TempDir;
 
@@ -16,6 +16,9 @@ use crate::error::Error;
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";
+/// The likely cause if a build fails only in the base.
+const ONLY_THE_CHECKOUT: &str = "that build may change only its checkout and the caches of build tools, so that the two sides stay apart\n\
+                                 let it install into the project, as with `pip install --target lib .`; keep other caches below `~/.cache`";
 
 /// A copy of a suite's program. It is deleted with the last clone of this value.
 #[derive(Debug, Clone)]
@@ -39,7 +42,9 @@ struct Files {
     project: PathBuf,
     /// The counterpart of the current folder.
     here: PathBuf,
-    _checkout: Arc<Checkout>,
+    checkout: Arc<Checkout>,
+    /// The file that says what its nodes see in the place of the working tree.
+    view: Option<PathBuf>,
 }
 
 /// Tells a measurement that it has to end early.
@@ -89,7 +94,7 @@ impl Program {
     pub fn command(&self) -> Command {
         let mut command = command(&self.path, self.is_test);
         if let Some(files) = &self.files {
-            command.current_dir(&files.here);
+            command.current_dir(&files.here).envs(files.view.iter().map(|view| (VIEW_VARIABLE, view)));
         }
         command
     }
@@ -100,7 +105,10 @@ impl Program {
         let here = checkout.counterpart(Path::new(".")).unwrap_or_else(|| project.clone());
         // The current folder may be newer than the commit.
         fs::create_dir_all(&here)?;
-        Ok(Self { files: Some(Files { project, here, _checkout: checkout.clone() }), ..self.clone() })
+        Ok(Self {
+            files: Some(Files { project, here, checkout: checkout.clone(), view: None }),
+            ..self.clone()
+        })
     }
 
     /// Whether it runs with the files of a commit, and not with those of the user's working tree.
@@ -108,16 +116,34 @@ impl Program {
         self.files.is_some()
     }
 
-    /// The words ` in the base` for messages; empty in the user's working tree.
-    pub const fn place(&self) -> &'static str {
-        if self.is_in_base() { " in the base" } else { "" }
+    /// Builds a program of a scenario in the user's working tree.
+    pub fn build(&self, build: BuildCommand<'_>) -> Result<(), Error> {
+        let ended = child::status(&mut build.command(&files::project()), &self.stop)?;
+        build.check(ended).map_err(|error| format!("{error}, so nothing was measured").into())
     }
 
-    /// Builds a program of a scenario from the files that this runs with.
-    pub fn build(&self, build: BuildCommand<'_>) -> Result<(), Error> {
-        let project = self.files.as_ref().map_or_else(files::project, |files| files.project.clone());
-        let ended = child::status(&mut build.command(&project), &self.stop)?;
-        build.check(ended).map_err(|error| format!("{error}{}, so nothing was measured", self.place()).into())
+    /// Builds a program of the file `scenario` for the `base`, and lets that build change nothing else.
+    pub fn build_for(&self, base: &Self, build: BuildCommand<'_>, scenario: &Path) -> Result<(), Error> {
+        let Files { project, checkout, .. } = base.files.as_ref().expect("a base has files of its own");
+        let plain = build.command(project);
+        let mut confined = command(&self.path, self.is_test);
+        confined.arg("confine").args([scenario, &checkout.tree, &checkout.root]).arg("--");
+        confined.arg(plain.get_program()).args(plain.get_args());
+        confined.current_dir(project).stdin(Stdio::null()).stdout(io::stderr());
+
+        let ended = child::status(&mut confined, &self.stop)?;
+        build.check(ended).map_err(|error| {
+            format!("{error} in the base, so nothing was measured\n{ONLY_THE_CHECKOUT}").into()
+        })
+    }
+
+    /// The same program of a base, whose nodes see the base's files in the place of the user's working tree.
+    pub fn hiding_working_tree(&self) -> Result<Self, Error> {
+        let mut program = self.clone();
+        if let Some(files) = &mut program.files {
+            files.view = Some(files.checkout.view()?);
+        }
+        Ok(program)
     }
 
     /// A checksum of its content: equal for equal programs.

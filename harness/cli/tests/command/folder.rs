@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 
 /// A folder outside of any project. It is also the home folder of the command.
 pub(crate) struct Folder(tempfile::TempDir);
@@ -44,8 +44,13 @@ impl Folder {
 
     /// Runs `regatta` to its end.
     pub(crate) fn regatta(&self, arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> Ended {
-        let output = self.command().args(arguments).output().expect("the command starts");
+        self.command().args(arguments).output().expect("the command starts").into()
+    }
+}
+
+impl From<Output> for Ended {
+    fn from(output: Output) -> Self {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        Ended { code: output.status.code(), text }
+        Self { code: output.status.code(), text }
     }
 }

@@ -21,7 +21,7 @@ while True:
     connection, _ = listener.accept()
     while request := connection.recv(4096):
         time.sleep(seconds)
-        status = b"403 No" if b"{{" in request else b"200 OK"
+        status = b"403 No" if b"{{" in request or b"/new" in request else b"200 OK"
         connection.sendall(b"HTTP/1.1 " + status + b"\r\nContent-Length: 0\r\n\r\n")
 "#;
 
@@ -155,6 +155,56 @@ fn a_program_from_outside_of_the_project_is_the_same_on_both_sides() {
     let scenario = SCENARIO.replace("{{project}}/bin/server.py", &server.to_string_lossy());
     let folder = repository(&format!("shared_paths = [{server:?}]{scenario}"), &[MEMORY]);
     assert_ends(&gate(&folder), 2, &["both sides run the same program on `web`", "no change of it can show"]);
+}
+
+#[test]
+fn a_request_that_the_base_cannot_serve_is_left_out_and_hides_no_regression() {
+    let gate_with = |paths: &[&str]| {
+        let folder = repository(SCENARIO, &[TIME]);
+        folder.write("settings", "ms=60 mib=1");
+        edit(&folder, "server.py", r#" or b"/new" in request"#, "");
+        let requests = paths.iter().map(|path| format!("{{ name = 'get', path = '{path}' }}"));
+        let sequence = format!("sequence = [{{ request = [{}] }}]", Vec::from_iter(requests).join(", "));
+        edit(&folder, FILE, r#"path = "/""#, &sequence);
+        gate(&folder)
+    };
+
+    let left_out = "both sides ran without `GET /new`, which the base cannot serve";
+    assert_ends(&gate_with(&["/new", "/"]), 3, &["regression ask.p50_us", left_out]);
+    assert_ends(&gate_with(&["/new"]), 2, &["every request has failed", "in the base"]);
+}
+
+#[test]
+fn the_base_runs_its_own_code_although_a_link_leads_into_the_working_tree() {
+    let folder = repository(
+        &SCENARIO.replace("{{project}}/bin/", "{{env.INSTALLED}}/").replace("\"1\"]", "'1', '{{project}}']"),
+        &[MEMORY],
+    );
+    folder.write("settings", "ms=20 mib=60");
+    // An editable install leaves such a path in an environment that Git does not track.
+    folder.write("venv/.keep", "");
+    let installed = folder.path().join("venv/bin");
+    std::os::unix::fs::symlink(folder.path().join("bin"), &installed).expect("a link");
+
+    let output = folder
+        .command()
+        .args(["gate", "--base", "HEAD"])
+        .env("INSTALLED", installed)
+        .output()
+        .expect("it runs");
+    assert_ends(&Ended::from(output), 3, &["regression ask.web.memory_mib"]);
+}
+
+#[test]
+fn a_build_of_the_base_cannot_replace_what_the_head_has_installed() {
+    let home = Folder::new();
+    let install = format!("build = ['sh', '-c', 'sh build && cp bin/server.py {}']", home.path().display());
+    let scenario = SCENARIO.replace(r#"build = ["sh", "build"]"#, &install);
+    let folder = repository(&format!("shared_paths = ['{}']{scenario}", home.path().display()), &[MEMORY]);
+    folder.write("settings", "ms=20 mib=60");
+
+    assert_ends(&gate(&folder), 64, &["in the base", "let it install into the project"]);
+    assert!(fs::read_to_string(home.path().join("server.py")).expect("it is installed").contains("60 << 20"));
 }
 
 #[test]

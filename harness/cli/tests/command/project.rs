@@ -578,6 +578,9 @@ fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
 
     counts(&counted);
     ends(&mut gate(), 2, "not counted: `valgrind` is not installed");
+    // A verdict of the tier `paired` does not make up for it.
+    let mut both = project.regatta(&["gate", "--base", "HEAD"]);
+    ends(both.env("PATH", &path), 2, "not counted: `valgrind` is not installed");
     // The last table of the file is its gate.
     counts(&format!("{counted}level = \"warn\"\n"));
     ends(&mut gate(), 2, "no metric has a verdict on the base");

@@ -38,7 +38,7 @@ impl GateResult {
         let losses = self.losses();
         let mut summary = losses.loss_notes();
         summary.extend(self.counts.iter().flat_map(|counts| &counts.metrics).filter_map(greatest_growth));
-        summary.extend(self.warnings());
+        summary.extend(self.limits());
 
         let mut sections = Vec::new();
         if !losses.rows.is_empty() {
@@ -105,25 +105,25 @@ impl GateResult {
         }
     }
 
-    /// Why the comparison with the base says less than it seems to.
-    fn warnings(&self) -> Vec<Note> {
-        let mut warnings = Vec::new();
+    /// What the comparison with the base has left out.
+    fn limits(&self) -> Vec<Note> {
+        let mut notes = Vec::new();
         if self.base_commit.as_ref().is_some_and(|commit| commit.starts_with(&self.origin.revision)) {
-            warnings.push(Note::new(
-                Status::Warning,
+            notes.push(Note::new(
+                Status::Neutral,
                 "the base is this very commit: both builds have the same sources",
             ));
         }
         let same_programs = self.paired.iter().flat_map(|paired| &paired.same_programs);
-        warnings.extend(same_programs.map(|text| Note::new(Status::Warning, text)));
+        notes.extend(same_programs.map(|text| Note::new(Status::Neutral, text)));
         if self.is_base_unjudged() {
-            warnings.push(Note::new(Status::Inconclusive, UNJUDGED));
+            notes.push(Note::new(Status::Inconclusive, UNJUDGED));
         }
         if self.allocates_more() && self.counts.is_none() {
             let text = "to see which call path allocates more, run `regatta gate --base REV`";
-            warnings.push(Note::new(Status::Neutral, text));
+            notes.push(Note::new(Status::Neutral, text));
         }
-        warnings
+        notes
     }
 }
 

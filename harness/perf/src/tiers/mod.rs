@@ -26,6 +26,7 @@ pub mod paired;
 pub mod rule;
 #[cfg(test)]
 mod rule_tests;
+mod served;
 pub(crate) mod sides;
 
 pub use metric::{Metric, Verdict};

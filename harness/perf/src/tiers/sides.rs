@@ -9,13 +9,14 @@ use std::path::{Path, PathBuf};
 use regatta_scenario::model::Process;
 use regatta_scenario::{BuildCommand, Scenario, load_str};
 use regatta_suite::{Base, Program, Suite};
-use regatta_text::name_text;
+use regatta_text::{files, name_text};
 use tempfile::TempDir;
 use toml::{Table, Value};
 
 use super::counters::parse;
 use super::metric::{check_figure, paired_metrics};
 use super::paired::{Pair, PairedComparison};
+use super::served;
 use crate::error::Error;
 use crate::trial::Arm;
 
@@ -27,7 +28,7 @@ pub(crate) struct Sides {
     pub(crate) pair: Pair,
     scenario: Scenario,
     differences: Differences,
-    /// Holds the base's scenario, if that is not the head's file.
+    /// Holds the scenarios that differ from the user's file.
     _folder: TempDir,
 }
 
@@ -37,6 +38,8 @@ struct Differences {
     same: Vec<String>,
     /// Where the base has run its own `[[process]]`, as a sentence.
     changed: Option<String>,
+    /// Which requests the base cannot serve, as a sentence.
+    left_out: Option<String>,
     /// Whether anything that the sides run can differ.
     can_differ: bool,
 }
@@ -73,37 +76,53 @@ impl Sides {
             format!("the base's own [[process]] tables do not fit into {}; with them, it has these mistakes:\n{mistakes}", name_text(file))
         })?;
 
-        for (program, scenario) in [(&head.program, &scenario), (&base.program, &base_scenario[0])] {
-            for command in BuildCommand::all([scenario]) {
-                progress(&format!("building{}: {command}", program.place()));
-                program.build(command)?;
-            }
-        }
-
         let folder = tempfile::tempdir()?;
-        let head_file = std::path::absolute(file)?;
-        let mut base_file = head_file.clone();
-        if table != own {
-            base_file = folder.path().join(file.file_name().unwrap_or_default());
-            fs::write(&base_file, table.to_string())?;
+        // A side runs the user's own file unless its scenario differs from that.
+        let written = |side: &str, text: &Table| -> Result<PathBuf, Error> {
+            if *text == own {
+                return Ok(std::path::absolute(file)?);
+            }
+            let path = folder.path().join(side).join(file.file_name().unwrap_or_default());
+            files::write(&path, text.to_string())?;
+            Ok(path)
+        };
+
+        for command in BuildCommand::all([&scenario]) {
+            progress(&format!("building: {command}"));
+            head.program.build(command)?;
+        }
+        for command in BuildCommand::all([&base_scenario[0]]) {
+            progress(&format!("building in the base: {command}"));
+            head.program.build_for(&base.program, command, &written("base", &table)?)?;
+        }
+        let has_programs = scenario.programs().next().is_some();
+        let base_program =
+            if has_programs { base.program.hiding_working_tree()? } else { base.program.clone() };
+
+        let arms = |[of_base, of_head]: [&Table; 2]| -> Result<[Arm; 2], Error> {
+            let arm =
+                |program: &Program, scenario| Arm { program: head.placed(program), scenario, world: None };
+            Ok([arm(&base_program, written("base", of_base)?), arm(&head.program, written("head", of_head)?)])
+        };
+        let mut tables = [table, own.clone()];
+        let left_out = served::leave_out_unserved(&mut tables, &arms, &scenario, vocabulary)?;
+        let [base_arm, head_arm] = arms(tables.each_ref())?;
+        let (metrics, uncompared): (Vec<_>, Vec<_>) =
+            metrics.into_iter().partition(|it| !left_out.has_all_of(&it.name));
+        if metrics.is_empty() {
+            return Err(Error::Inconclusive(format!(
+                "no gate can be compared: {}",
+                left_out.sentence(&uncompared)
+            )));
         }
 
         let mut differences = compare_programs(&scenario, &base_scenario[0]);
         differences.can_differ |= base.has_suite;
-        if scenario.programs().next().is_none() && head.program.id() == base.program.id() {
+        if !has_programs && head.program.id() == base.program.id() {
             differences.same.push(format!("{SAME_PROGRAM}: the two builds of the suite are identical"));
         }
-        let arm = |program: &Program, scenario: PathBuf| Arm {
-            program: head.placed(program),
-            scenario,
-            world: None,
-        };
-        let pair = Pair {
-            base: arm(&base.program, base_file),
-            head: arm(&head.program, head_file),
-            metrics,
-            timeout: scenario.timeout,
-        };
+        differences.left_out = (!left_out.is_empty()).then(|| left_out.sentence(&uncompared));
+        let pair = Pair { base: base_arm, head: head_arm, metrics, timeout: scenario.timeout };
         Ok(Self { pair, scenario, differences, _folder: folder })
     }
 
@@ -125,7 +144,9 @@ impl Sides {
             }
         }
         if let Some(first) = comparison.metrics.first_mut() {
-            first.notes.extend(self.differences.changed.clone());
+            first.notes.extend(
+                [&self.differences.changed, &self.differences.left_out].into_iter().flatten().cloned(),
+            );
         }
         comparison.same_programs.clone_from(&self.differences.same);
     }
@@ -201,5 +222,5 @@ fn compare_programs(head: &Scenario, base: &Scenario) -> Differences {
     });
     let changed = on(&changed)
         .map(|nodes| format!("the [[process]] on {nodes} has changed, and the base has run its own"));
-    Differences { same: Vec::from_iter(same), changed, can_differ }
+    Differences { same: Vec::from_iter(same), changed, left_out: None, can_differ }
 }

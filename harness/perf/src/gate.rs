@@ -295,8 +295,14 @@ impl GateResult {
         let counts = self.counts.iter().flat_map(|counts| &counts.metrics);
         let counts = counts.map(|result| (result.verdict, result.metric.level));
         let paired = self.paired.iter().map(|paired| (paired.verdict(), Level::Block));
-        let unjudged = self.is_base_unjudged().then_some((Verdict::Inconclusive, Level::Block));
+        let unjudged =
+            (self.is_base_unjudged() || self.is_own_base()).then_some((Verdict::Inconclusive, Level::Block));
         self.verdict = Verdict::overall(exact.chain(counts).chain(paired).chain(unjudged));
+    }
+
+    /// Whether both builds have the same sources. The revision of a changed working tree ends with `-dirty`.
+    pub(crate) fn is_own_base(&self) -> bool {
+        self.base_commit.as_ref().is_some_and(|commit| commit.starts_with(&self.origin.revision))
     }
 
     /// Whether a base was built, and no metric has a verdict on it.

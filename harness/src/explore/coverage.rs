@@ -185,7 +185,8 @@ impl Coverage {
             .not_cut
             .iter()
             .map(|why| format!("{why}; to explore without power cuts, write `disk_faults = []`"));
-        if self.has_cut_files {
+        // `disk_faults` only allows the cuts, and a service without files has nothing to lose.
+        if self.has_cut_files || source.rehearsed().is_some_and(|(_, it)| !it.has_real_files) {
             shown.notes.extend(self.not_cut.clone());
         } else {
             idle.extend(not_cut);

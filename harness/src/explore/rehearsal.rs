@@ -22,7 +22,7 @@ pub(super) struct Rehearsal {
     /// For each id, why that expectation is left out or weakened, as far as the run has shown it.
     reasons: BTreeMap<String, String>,
     /// Whether a node has had a file in its data folder.
-    has_real_files: bool,
+    pub(super) has_real_files: bool,
     /// The faults that its seeds add.
     pub(super) families: Vec<FaultFamily>,
 }

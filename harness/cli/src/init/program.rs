@@ -237,10 +237,9 @@ const ONLY_READ: [&str; 20] = [
 ];
 
 const SERVER: &str = r#"# `regatta run` runs this file as it is. `regatta explore` adds crashes, power cuts, pauses and network faults.
-about       = "The service keeps running, and recovers from faults."
+about  = "The service keeps running, and recovers from faults."
 # `sim` replays a failure exactly, and needs Linux on x86-64. `namespace` runs in real time.
-worlds      = ["sim"]
-disk_faults = ["power-cut"]
+worlds = ["sim"]
 
 [[node]]
 name = "server"

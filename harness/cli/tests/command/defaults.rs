@@ -148,3 +148,59 @@ fn a_search_judges_an_invariant_under_faults_and_says_how_to_narrow_it() {
     ends(&file(""), &search, FAIL, &["`always` did not hold", "give it `despite = ["]);
     ends(&file(", despite = []"), &search, PASS, &["not judged  one"]);
 }
+
+#[test]
+fn a_key_that_never_recovers_fails_although_the_others_do() {
+    let file = store("dead-key", &format!("calm = '15s'\n{CRASH}")) + &client("sound");
+    ends(&file, RUN, FAIL, &["no operation on the key 1 was answered"]);
+}
+
+#[test]
+fn a_store_that_often_leaves_a_client_without_a_result_fails() {
+    let file = store("drops-some", "step = [{ sleep = '5s' }]") + &client("sound");
+    ends(&file, RUN, FAIL, &["were answered while no fault was in force"]);
+}
+
+#[test]
+fn a_load_of_which_one_request_does_not_recover_gives_no_pass() {
+    let both = "sequence = [{ request = { name = 'get', path = '/a' } }, { request = { name = 'put', method = 'PUT', path = '/a', body = '1' } }]";
+    let load = load(&format!("http = {{ to = 'db', port = 80, {both} }}")).replace("'2s'", "'4s'");
+    let steps = "step = [{ id = 'go', sleep = '1ms' }, { sleep = '1s' }, { restart = { node = 'db' } }]";
+    let file = |keys: &str| store("read-only", &format!("{steps}\n{keys}")) + &load + "after = 'go'";
+
+    ends(&file(""), RUN, INVALID, &["the load still lost requests at its end"]);
+    let again = "calm = '1s'\nexpect = [{ id = 'again', history = 'answers-again' }]";
+    ends(&file(again), RUN, FAIL, &["status 503 (put)"]);
+}
+
+#[test]
+fn a_fault_after_the_load_that_nothing_follows_makes_the_run_invalid() {
+    let steps = "step = [{ load = 'ask' }, { fault = { crash = 'db', hold = '100ms' } }, { sleep = '1s' }]";
+    let file = store("forgets", steps) + &load("http = { to = 'db', port = 80, path = '/a' }");
+    ends(&file, RUN, INVALID, &["came after the end of each load"]);
+}
+
+#[test]
+fn a_server_that_stops_listening_fails_although_the_load_gets_its_answers_elsewhere() {
+    let file = store("sound", "step = [{ sleep = '3s' }, { load = 'ask' }]")
+        .replace("{ name = 'user' }", "{ name = 'user' }, { name = 'idle' }")
+        + "[[process]]\non = 'idle'\nready = { port = 80 }\n"
+        + "command = ['sh', '-c', 'timeout 2 python3 -SI {{project}}/store.py sound; exec sleep 999']\n"
+        + &load("http = { to = ['db', 'idle'], port = 80, path = '/a' }");
+    ends(&file, RUN, FAIL, &["its server `idle` has refused connections"]);
+}
+
+#[test]
+fn a_bound_that_all_nodes_keep_is_invalid() {
+    let keys =
+        "step = [{ sleep = '1s' }]\nexpect = [{ id = 'it', never = 'nodes.filter(n, n.ready).size() > 2' }]";
+    ends(&store("sound", keys), RUN, INVALID, &["it allows 2 nodes, and the file has 2"]);
+}
+
+#[test]
+fn a_search_may_allow_power_cuts_for_a_service_without_files() {
+    let file =
+        "about = 'x'\nworlds = ['sim']\ncalm = '1s'\ndisk_faults = ['power-cut']\nnode = [{ name = 'n' }]
+        step = [{ sleep = '1s' }]\nprocess = [{ on = 'n', command = ['sleep', '9999'] }]";
+    ends(file, SEARCH, PASS, &["a power cut was only a crash"]);
+}

@@ -96,6 +96,7 @@ fn assert_ends(ended: &Ended, code: i32, parts: &[&str]) {
 #[test]
 fn a_harmless_change_passes() {
     let folder = repository(SCENARIO, &[TIME, MEMORY]);
+    assert_ends(&gate(&folder), 2, &["the base is this very commit"]);
     edit(&folder, "server.py", "import os", "# A comment.\nimport os");
 
     let ended = gate(&folder);

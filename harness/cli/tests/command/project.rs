@@ -386,9 +386,9 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
     let rustc = String::from_utf8_lossy(&rustc.stdout).into_owned();
     let platform = rustc.lines().find_map(|line| line.strip_prefix("host: ")).expect("a platform");
     for (base, platform, work, code) in [
-        ("HEAD", None, 130.0, 0),
+        ("HEAD", None, 130.0, 2),
         ("HEAD~1", Some(platform), 100.0, 3),
-        ("HEAD", Some(platform), 130.0, 0),
+        ("HEAD", Some(platform), 130.0, 2),
         ("HEAD~1", None, 100.0, 3),
     ] {
         let mut gate = project.regatta(&["gate", "--base", base, "--blocks", "12", "--json", "-"]);

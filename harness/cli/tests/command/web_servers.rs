@@ -92,7 +92,7 @@ impl Nginx {
                 self.configure(certificate, "TLSv1.3");
                 assert!(self.command().args(["-s", "reload"]).status().expect("nginx runs").success());
             });
-            self.load("in_flight = 2\nduration = '4s'", "ca = 'ca.pem'")
+            self.load("in_flight = 2\nduration = '4s'\ntolerate = ['lost-requests']", "ca = 'ca.pem'")
         });
         assert_ends(&ended, 0, "");
         let document: Value = serde_json::from_str(&self.read("it.json")).expect("JSON");
@@ -196,12 +196,13 @@ from = "user"
 model = "closed"
 in_flight = 2
 messages = COUNT
+tolerate = ["lost-requests"]
 http = { to = "web", port = 8080, name = "add", method = "POST", path = "/" }
 
 [[expect]]
 id = "audit"
 run.on = "web"
-run.command = ["sh", "-c", 'n=$(cat "$0"); echo "$1 <= $n <= $2" >&2; [ $1 -le $n ] && [ $n -le $2 ]',
+run.command = ["sh", "-c", 'n=$(cat "$0"); echo "$1 <= $n <= $2"; [ $1 -le $n ] && [ $n -le $2 ]',
     "{{data}}/count", "{{loads.it.add.accepted}}", "{{loads.it.add.sent}}"]
 within = "5s"
 "#;

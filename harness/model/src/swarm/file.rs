@@ -39,10 +39,11 @@ pub(crate) fn write(seed: u64) -> String {
     // A seeded order could put flooding processes before a witness for longer than the moment that it has to record a change.
     let order = if dice.happens(0.6) && floods.is_none() { "seeded" } else { "fifo" };
     let constants = if seed.is_multiple_of(2) { "seeded" } else { "usual" };
+    // An act may be for a process that an earlier act has ended, which is why missing evidence is tolerated.
     let text = format!(
         "about = \"Random acts and faults, judged by the model of the runtime's semantics.\"\n\
          worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n\
-         constants = \"{constants}\"\n{}\n\
+         constants = \"{constants}\"\ntolerate = [\"missing-evidence\"]\n{}\n\
          [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n\n\
          [[expect]]\nid = \"no-other-panic\"\nhistory = \"no-panic\"\nexcept = [\"panic 1\", \"as asked\"]\n",
         cluster.text

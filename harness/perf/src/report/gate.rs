@@ -108,11 +108,10 @@ impl GateResult {
     /// What the comparison with the base has left out.
     fn limits(&self) -> Vec<Note> {
         let mut notes = Vec::new();
-        if self.base_commit.as_ref().is_some_and(|commit| commit.starts_with(&self.origin.revision)) {
-            notes.push(Note::new(
-                Status::Neutral,
-                "the base is this very commit: both builds have the same sources",
-            ));
+        if self.is_own_base() {
+            let text =
+                "the base is this very commit, so no change can show; name an earlier one, such as `HEAD^`";
+            notes.push(Note::new(Status::Inconclusive, text));
         }
         let same_programs = self.paired.iter().flat_map(|paired| &paired.same_programs);
         notes.extend(same_programs.map(|text| Note::new(Status::Neutral, text)));

@@ -22,6 +22,18 @@ impl Condition {
         observation.with_state(state).any(|changed| self.evaluate(&changed).ok() != value)
     }
 
+    /// How many nodes it allows, if it is a bound such as `nodes.filter(…).size() <= 1`, or the opposite of one.
+    #[must_use]
+    pub fn bound_on_nodes(&self) -> Option<i128> {
+        let Kind::Binary(operator, size, bound) = &self.expression.kind else { return None };
+        let (Kind::Macro(over), allowed) =
+            bounded_filter(*operator, size, bound).map(|(list, it)| (&list.kind, it))?
+        else {
+            return None;
+        };
+        (over.range.text(&self.source) == "nodes").then_some(allowed)
+    }
+
     /// Whether it reads no variable.
     #[must_use]
     pub fn is_constant(&self) -> bool {
@@ -52,7 +64,7 @@ impl Coverage {
                 if_empty(&over.range).or_else(|| within(&over.body))
             }
             Kind::Macro(over) => within(&over.body),
-            Kind::Binary(operator, left, right) => if_empty(bounded_filter(*operator, left, right)?),
+            Kind::Binary(operator, left, right) => if_empty(bounded_filter(*operator, left, right)?.0),
             Kind::Any(parts) => match parts.as_slice() {
                 // `!a || b` says that `a` implies `b`.
                 [guard, .., claim]
@@ -72,12 +84,12 @@ impl Coverage {
     }
 }
 
-/// The list in "at most one leader": a filter whose size is compared with a bound that allows some elements.
+/// The list and the number in "at most one leader": a filter whose size is compared with a bound that allows some elements.
 fn bounded_filter<'a>(
     operator: Operator,
     size: &'a Expression,
     bound: &Expression,
-) -> Option<&'a Expression> {
+) -> Option<(&'a Expression, i128)> {
     let (Kind::Call(Function::Size, arguments), Kind::Literal(bound)) = (&size.kind, &bound.kind) else {
         return None;
     };
@@ -86,7 +98,7 @@ fn bounded_filter<'a>(
         Operator::Less | Operator::GreaterOrEqual => bound.as_whole()? - 1,
         _ => return None,
     };
-    arguments.first().filter(|list| allowed > 0 && is_filter(list))
+    Some((arguments.first().filter(|list| allowed > 0 && is_filter(list))?, allowed))
 }
 
 fn is_filter(part: &Expression) -> bool {

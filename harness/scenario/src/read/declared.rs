@@ -119,7 +119,12 @@ impl Names {
         let on: Vec<&str> = table.texts("on").collect();
         self.others_of(table);
         for Instance { label, node, index } in self.instances(&on, label, count) {
-            if self.nodes.contains_key(&label) || !self.labels.insert(label.clone()) {
+            if self.nodes.contains_key(&label) {
+                let clash =
+                    Problem::new(table.place(key), format!("the label `{label}` is also the name of a node"));
+                return problems.report(clash.help("give the process another `label`"));
+            }
+            if !self.labels.insert(label.clone()) {
                 return problems.report(label_twice(&label, table, key));
             }
             self.with_programs.extend(of_program.map(|_| node.clone()));

@@ -213,7 +213,8 @@ impl Swarm {
     pub fn text(&self, seed: u64, allowed: &[FaultFamily]) -> String {
         let mut random = Random::apart(seed, &format!("swarm {}", self.title));
         let has_real_files = !self.aims.groups_with_files.is_empty();
-        let families = some_of(FaultFamily::expand(allowed, &self.disk_faults), has_real_files, &mut random);
+        let allowed = self.narrowed(FaultFamily::expand(allowed, &self.disk_faults), seed);
+        let families = some_of(allowed, has_real_files, &mut random);
         let mut draft = self.judging(&families);
 
         let tree = draft.tree_mut();
@@ -243,6 +244,19 @@ impl Swarm {
             timing::draw_shortcuts(tree, &mut random);
         }
         draft.text()
+    }
+
+    /// Every third seed keeps to the `despite` of one expectation, in turns. Otherwise, few runs would judge that expectation.
+    fn narrowed(&self, allowed: Vec<FaultFamily>, seed: u64) -> Vec<FaultFamily> {
+        let lists = self
+            .claims
+            .iter()
+            .map(|claim| Vec::from_iter(allowed.iter().copied().filter(|it| it.is_among(&claim.despite))));
+        let mut lists: Vec<_> = lists.filter(|list| (1..allowed.len()).contains(&list.len())).collect();
+        if lists.is_empty() || !seed.is_multiple_of(3) {
+            return allowed;
+        }
+        lists.swap_remove((seed / 3 % lists.len() as u64) as usize)
     }
 
     /// Draws the sizes of the groups that vary. Returns the nodes that start before the first step.

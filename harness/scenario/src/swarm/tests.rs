@@ -94,6 +94,7 @@ fn an_expectation_is_left_out_of_runs_with_faults_that_it_does_not_list() {
         swarm("expect = [{ id = 'stays', always = 'nodes.all(n, n.running)', despite = ['loss', 'delay'] }]");
     assert!(swarm.text(1, &[FaultFamily::Loss, FaultFamily::Delay]).contains("stays"));
     assert!(!swarm.text(1, &[FaultFamily::Crash]).contains("stays"));
+    assert!((3..60).step_by(3).all(|seed| swarm.text(seed, ALL).contains("stays")));
 }
 
 #[test]

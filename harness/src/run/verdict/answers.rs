@@ -3,7 +3,7 @@
 //! Missing answers fail a run only once the service has had [time to recover](RECOVERS_WITHIN). If the run ends sooner, it cannot
 //! tell a slow recovery from none, and has a gap.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ const MOMENT: Duration = Duration::from_secs(1);
 const TIMES_THE_USUAL: usize = 10;
 /// A wait of this length is more than the default timeout of a client, and no longer simply under way.
 const LONG_WAIT: Duration = Duration::from_secs(3);
+/// Without a fault, a correct service leaves hardly any operation without a result.
+const GIVEN_UP_MAX: f64 = 0.1;
 /// The kinds that the built-in models refuse in some states.
 const REFUSABLE: [&str; 3] = ["cas", "dequeue", "acquire"];
 
@@ -84,15 +86,34 @@ struct Shortfall {
     message: String,
 }
 
+/// The operations that a streak is about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope<'a> {
+    All,
+    Kind(&'a str),
+    Key(&'a str),
+}
+
+impl<'a> Scope<'a> {
+    fn all_of(operation: &'a Operation) -> impl Iterator<Item = Self> {
+        [Self::All, Self::Kind(&operation.kind)].into_iter().chain(operation.key.as_deref().map(Self::Key))
+    }
+
+    fn has(self, operation: &Operation) -> bool {
+        Scope::all_of(operation).any(|scope| scope == self)
+    }
+}
+
 /// The failed operations after the last answer and the last trouble.
 struct Streak<'a> {
-    /// `None` stands for operations of all kinds.
-    kind: Option<&'a str>,
+    scope: Scope<'a>,
     attempts: usize,
     /// From the start of the first to the end of the last.
     time: Range<Duration>,
     /// The result of the last.
     reason: &'a str,
+    /// Whether the client gave the last one up.
+    is_given_up: bool,
     /// Whether one such operation was answered after the last trouble.
     has_recovered: bool,
 }
@@ -145,45 +166,61 @@ impl<'a> Demand<'a> {
         is_long.then_some(Shortfall { failure: None, message })
     }
 
-    /// One for all operations together, and one for each kind, if those were once answered and now fail.
+    /// One for all operations together, and one for each kind and each key, if those were once answered and now fail.
     fn streaks(&self) -> impl Iterator<Item = Streak<'a>> {
-        let answers = self.clients.operations(self.checker).filter(|it| is_answered(it));
-        let kinds: BTreeSet<&str> = answers.map(|it| it.kind.as_str()).collect();
-        [None].into_iter().chain(kinds.into_iter().map(Some)).filter_map(|kind| {
-            let last_answer = self.of_kind(kind).filter(|it| is_answered(it)).map(begun).max()?;
-            let since = last_answer.max(self.troubles.last_change());
-            let failed = || self.of_kind(kind).filter(|it| begun(it) >= since && failure_of(it).is_some());
+        let mut by_scope: BTreeMap<Scope<'a>, Vec<&Operation>> = BTreeMap::new();
+        for operation in self.clients.operations(self.checker) {
+            Scope::all_of(operation).for_each(|scope| by_scope.entry(scope).or_default().push(operation));
+        }
+
+        let last_change = self.troubles.last_change();
+        by_scope.into_iter().filter_map(move |(scope, operations)| {
+            let last_answer = operations.iter().filter(|it| is_answered(it)).map(|it| begun(it)).max()?;
+            let since = last_answer.max(last_change);
+            let failed =
+                || operations.iter().copied().filter(|it| begun(it) >= since && failure_of(it).is_some());
             let last = failed().max_by_key(|it| it.ended_ns)?;
             Some(Streak {
-                kind,
+                scope,
                 attempts: failed().count(),
                 time: failed().map(begun).min()?..Duration::from_nanos(last.ended_ns),
                 reason: failure_of(last)?,
-                has_recovered: last_answer >= self.troubles.last_change(),
+                is_given_up: matches!(last.end, End::GivenUp(_)),
+                has_recovered: last_answer >= last_change,
             })
         })
     }
 
     fn judge_streak(&self, streak: &Streak<'_>) -> Option<Shortfall> {
-        let Streak { kind, attempts, time, reason, has_recovered } = streak;
+        let Streak { scope, attempts, time, reason, is_given_up, has_recovered } = streak;
         let length = time.end.saturating_sub(time.start);
+        let is_of_all = *scope == Scope::All;
         // A client that waits for each timeout makes few attempts.
-        let attempts_min = if kind.is_none() && length >= LONG_WAIT { 2 } else { ATTEMPTS_MIN };
-        if length < MOMENT || *attempts < attempts_min.max(TIMES_THE_USUAL * self.longest_refusal(*kind)) {
+        let attempts_min = if is_of_all && length >= LONG_WAIT { 2 } else { ATTEMPTS_MIN };
+        let is_clear = length >= MOMENT && *attempts >= attempts_min;
+        // These may be the start of an outage that the end of the run has cut short.
+        let is_suspect =
+            is_of_all && (*is_given_up && length >= MOMENT || *has_recovered && *attempts >= OPERATIONS_MIN);
+        if !(is_clear || is_suspect) || *attempts < TIMES_THE_USUAL * self.longest_refusal(*scope) {
             return None;
         }
 
         let what = format!(
             "no {} was answered in {} from {:.1} s to {:.1} s (the last result: {})",
-            kind.map_or("operation".to_owned(), |kind| format!("`{kind}`")),
+            match scope {
+                Scope::All => "operation".to_owned(),
+                Scope::Kind(kind) => format!("`{kind}`"),
+                Scope::Key(key) => format!("operation on the key {}", name_text(key)),
+            },
             plural(*attempts, "attempt"),
             time.start.as_secs_f64(),
             time.end.as_secs_f64(),
             name_text(reason)
         );
-        if time.end >= self.troubles.recovered() {
+        if is_clear && time.end >= self.troubles.recovered() {
             let verdict = if *has_recovered { "has stopped answering" } else { "does not recover" };
-            let failure = Some(Kind::NoRecovery(kind.map(str::to_owned)));
+            let kind = if let Scope::Kind(kind) = scope { Some((*kind).to_owned()) } else { None };
+            let failure = Some(Kind::NoRecovery(kind));
             return Some(Shortfall { failure, message: format!("the service {verdict}: {what}") });
         }
 
@@ -192,7 +229,8 @@ impl<'a> Demand<'a> {
         let is_partial = operations.any(|it| is_answered(it) && begun(it) >= time.start);
         let is_due = match self.troubles.in_force() {
             Some(Cause::Fault) => false,
-            Some(_) => is_partial,
+            // The keys of a node that stays down may be gone with it.
+            Some(_) => is_partial && matches!(scope, Scope::Kind(_)),
             None => true,
         };
         let message =
@@ -201,11 +239,11 @@ impl<'a> Demand<'a> {
     }
 
     /// The most operations in a row that one client has had refused between two answers, while no fault was in force.
-    fn longest_refusal(&self, kind: Option<&str>) -> usize {
+    fn longest_refusal(&self, scope: Scope<'_>) -> usize {
         let mut longest = 0;
         for log in self.clients.of(self.checker) {
             for quiet in self.troubles.quiet() {
-                let operations = within(log, &quiet).filter(|it| kind.is_none_or(|kind| it.kind == kind));
+                let operations = within(log, &quiet).filter(|it| scope.has(it));
                 let mut in_a_row = 0;
                 for operation in operations.skip_while(|it| !is_answered(it)) {
                     if is_answered(operation) {
@@ -222,6 +260,7 @@ impl<'a> Demand<'a> {
     fn few_answers(&self, log: &ClientLog) -> Option<Shortfall> {
         let first_answer = log.operations.iter().find(|it| is_answered(it)).map(begun)?;
         let mut answered = 0;
+        let mut given_up = 0;
         let mut failed = Vec::new();
         for quiet in self.troubles.quiet() {
             // Until its first answer, the service may still be starting or recovering. At the end, it has had all the time it gets.
@@ -230,23 +269,23 @@ impl<'a> Demand<'a> {
                 && !within(log, &quiet).any(is_answered);
             for operation in within(log, &quiet).skip_while(|it| !is_overdue && !is_answered(it)) {
                 answered += usize::from(is_answered(operation));
+                given_up += usize::from(!is_answered(operation) && matches!(operation.end, End::GivenUp(_)));
                 failed.extend(failure_of(operation));
             }
         }
 
         let all = answered + failed.len();
         let is_few = all >= OPERATIONS_MIN && (answered as f64) < self.share * all as f64;
-        let reason = failed.last().filter(|_| is_few)?;
+        let often_hangs = self.share >= ANSWERED_DEFAULT
+            && given_up >= ATTEMPTS_MIN
+            && given_up as f64 > GIVEN_UP_MAX * all as f64;
+        let reason = failed.last().filter(|_| is_few || often_hangs)?;
         let message = format!(
             "only {answered} of {all} operations of `{}` were answered while no fault was in force (the last result: {})",
             name_text(&log.label),
             name_text(reason)
         );
         Some(Shortfall { failure: Some(Kind::FewAnswers), message })
-    }
-
-    fn of_kind(&self, kind: Option<&str>) -> impl Iterator<Item = &'a Operation> {
-        self.clients.operations(self.checker).filter(move |it| kind.is_none_or(|kind| it.kind == kind))
     }
 
     fn finding(&self, kind: Kind, message: &str) -> Finding {

@@ -34,7 +34,14 @@ pub(super) fn about(
         .vacuity(expectation)
         .or_else(|| other().map(str::to_owned))
         .or_else(|| without_state(session, &expectation.rule, last))
+        .or_else(|| beyond_reach(&session.scenario, &expectation.rule))
         .or_else(|| hidden_programs(&session.scenario, expectation))
+}
+
+/// A bound on the number of nodes that even all of them keep.
+fn beyond_reach(scenario: &Scenario, rule: &Rule) -> Option<String> {
+    let (allowed, nodes) = (rule.condition()?.bound_on_nodes()?, scenario.nodes.len());
+    (allowed >= nodes as i128).then(|| format!("it allows {allowed} nodes, and the file has {nodes}"))
 }
 
 /// A `no-panic` in a file in which nothing could show a panic.

@@ -19,28 +19,38 @@ pub(super) fn judge(session: &Session, troubles: &Troubles) -> Vec<Gap> {
     let scenario = &session.scenario;
     let mut gaps = Vec::new();
     for (index, load) in scenario.loads.iter().enumerate() {
-        let figures = session.results.lock().loads.get(&load.id).filter(|it| it.errors > 0).cloned();
+        let has_trouble =
+            |it: &&Figures| it.errors > 0 || it.breakdown.hindrances.refusing_server().is_some();
+        let figures = session.results.lock().loads.get(&load.id).filter(has_trouble).cloned();
         let Some(figures) = figures.filter(|_| !may_lose(session, load)) else { continue };
         let stretches = timeline(scenario, &session.shared.recorder.select(&is_shown)).loads;
         let Some(stretch) = stretches.iter().rfind(|it| it.name == load.id) else { continue };
 
         let course = Course::of(load, &figures, stretch);
-        let lost = course.lost_in(&troubles.quiet());
+        let quiet = troubles.quiet();
+        let lost = course.lost_in(&quiet);
         if lost > 0 {
             let all = figures.requests.max(figures.errors);
-            let message = format!(
-                "it has lost {lost} of {all} requests although no fault was in force\n\
-                 if that is intended, give this load `tolerate = [\"lost-requests\"]`"
-            );
-            let found =
-                Finding::failure(Subject::Load { id: Some(load.id.clone()) }, Kind::LostRequests, message);
-            session.find(Finding { line: Some(load.line), ..found });
-        } else if troubles.in_force().is_none() && course.ends_without_replies(troubles.last_change()) {
-            let why = "the run has not shown that the service recovers: the load has ended with only lost requests; let it last longer";
+            fail(session, load, &format!("it has lost {lost} of {all} requests"));
+        } else if let Some(server) =
+            figures.breakdown.hindrances.refusing_server().filter(|_| course.is_within(&quiet))
+        {
+            // The load has lost nothing only because it has asked another server.
+            fail(session, load, &format!("its server {server} has refused connections"));
+        } else if troubles.in_force().is_none() && course.ends_with_losses(troubles.last_change()) {
+            let why = "the run has not shown that the service recovers: the load still lost requests at its end; let it last longer";
             gaps.push(Gap::no_evidence(Part::Load(index), why));
         }
     }
     gaps
+}
+
+fn fail(session: &Session, load: &Load, what: &str) {
+    let message = format!(
+        "{what} although no fault was in force\nif that is intended, give this load `tolerate = [\"lost-requests\"]`"
+    );
+    let found = Finding::failure(Subject::Load { id: Some(load.id.clone()) }, Kind::LostRequests, message);
+    session.find(Finding { line: Some(load.line), ..found });
 }
 
 fn may_lose(session: &Session, load: &Load) -> bool {
@@ -107,8 +117,12 @@ impl Course {
         Self { time: Duration::from_secs_f64(stretch.begun_s)..ended, lost: figures.errors, periods }
     }
 
+    fn is_within(&self, times: &[Range<Duration>]) -> bool {
+        times.iter().any(|it| it.start <= self.time.start && self.time.end <= it.end)
+    }
+
     fn lost_in(&self, quiet: &[Range<Duration>]) -> u64 {
-        if quiet.iter().any(|it| it.start <= self.time.start && self.time.end <= it.end) {
+        if self.is_within(quiet) {
             return self.lost;
         }
 
@@ -123,10 +137,10 @@ impl Course {
         quiet.iter().map(lost_within).sum()
     }
 
-    /// Whether it has gone on after a time, and has only lost requests for a while at its end.
-    fn ends_without_replies(&self, since: Duration) -> bool {
-        let silent = self.periods.iter().rev().take_while(|it| it.begun >= since && it.replies == 0);
-        let times: Vec<Duration> = silent.filter(|it| it.lost > 0).map(|it| it.begun).collect();
-        times.first().zip(times.last()).is_some_and(|(last, first)| last.saturating_sub(*first) >= MARGIN)
+    /// Whether it has gone on for a while after a time, and has still lost requests in its last moment.
+    fn ends_with_losses(&self, since: Duration) -> bool {
+        let Some(last) = self.periods.last() else { return false };
+        let late = (since + MARGIN).max(last.begun.saturating_sub(MARGIN));
+        self.periods.iter().any(|it| it.begun >= late && it.lost > 0)
     }
 }

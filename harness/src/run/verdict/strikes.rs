@@ -7,7 +7,7 @@ use regatta_node::history::{ClientLog, End, Shows};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Stretch;
 use regatta_scenario::document::evidence::FaultEvidence;
-use regatta_scenario::model::{self, Action, Address, FaultKind, NodeFault};
+use regatta_scenario::model::{self, Action, Address, Expectation, FaultKind, NodeFault};
 use regatta_text::{name_text, plural};
 
 use super::RunReport;
@@ -191,7 +191,7 @@ impl<'a> Strikes<'a> {
             let hits: Vec<&Strike> = strikes.iter().copied().filter(|it| it.has_reached()).collect();
             if !hits.is_empty() {
                 gaps.extend(self.unseen(&hits, &placed, &last_reads));
-                self.note_unmet_loads(&hits, &placed, &loads);
+                gaps.extend(self.unmet(&hits, &placed, &loads).map(|why| Gap::idle_fault(part, why)));
             } else if !failed_commands.contains_key(name) {
                 let empty: BTreeSet<&String> = strikes.iter().flat_map(|it| &it.empty_nodes).collect();
                 let is_written = matches!(part, Part::Step(_)) || begun.is_some();
@@ -260,17 +260,41 @@ impl<'a> Strikes<'a> {
         unseen.collect()
     }
 
-    /// A load may be there only to write what an audit reads after the fault, so this is no gap.
-    fn note_unmet_loads(&self, hits: &[&Strike], fault: &str, loads: &[Stretch]) {
+    /// Says so if the loads have ended before a fault, and nothing else looks at the service.
+    fn unmet(&self, hits: &[&Strike], fault: &str, loads: &[Stretch]) -> Option<String> {
         let meets = |load: &Stretch, strike: &Strike| {
             let ended = strike.ended.filter(|_| strike.effect != Effect::Instant);
             load.ended_s.is_none_or(|ended_s| ended_s > strike.begun.as_secs_f64())
                 && ended.is_none_or(|ended| ended.as_secs_f64() > load.measured_s)
         };
         let is_met = loads.iter().any(|load| hits.iter().any(|strike| meets(load, strike)));
-        if self.times.is_empty() && !loads.is_empty() && !is_met {
-            self.session.note(format!("no load measured during {fault}"));
+        if is_met || loads.is_empty() || !self.times.is_empty() {
+            return None;
         }
+
+        // A load may be there only to write what an audit or a later step reads.
+        let Scenario { expectations, steps, .. } = &*self.session.scenario;
+        let starts = self.session.results.lock().step_starts.clone();
+        let mut later = steps.iter().zip(starts).filter(|(_, begun)| *begun > hits[0].begun);
+        let reads_only_loads = |it: &Expectation| {
+            it.rule.condition().is_some_and(|it| it.reads().iter().all(|chain| chain[0] == "loads"))
+        };
+        let is_seen =
+            loads.iter().any(|load| load.ended_s.is_none_or(|ended_s| ended_s > hits[0].begun.as_secs_f64()))
+                || expectations.iter().any(|it| !it.is_implied() && !reads_only_loads(it))
+                || later.any(|(step, _)| {
+                    !matches!(
+                        step.action,
+                        Action::Sleep(_) | Action::Heal(_) | Action::Start(_) | Action::Fault(_)
+                    )
+                });
+        if is_seen {
+            self.session.note(format!("no load measured during {fault}"));
+            return None;
+        }
+        Some(format!(
+            "{fault} came after the end of each load, and no check follows it; let a load last longer"
+        ))
     }
 
     /// Says so if the power cuts could not lose anything, and so were only crashes.

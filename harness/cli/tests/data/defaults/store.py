@@ -35,7 +35,10 @@ class Store(BaseHTTPRequestHandler):
         return self.answer(200)
 
     def answer(self, status: int, body: bytes = b"") -> None:
-        is_late = next(requests) > 8
+        number = next(requests)
+        is_late = number > 8
+        if (BUG == "drops-some" and number % 5 == 0) or (BUG == "dead-key" and IS_RESTART and self.path == "/1"):
+            return
         if BUG == "hangs" and is_late:
             signal.pause()
         self.send_response_only(500 if BUG == "gives-up" and is_late else status)

@@ -29,10 +29,10 @@ def operate(kind: str, key: int, value: int | None) -> None:
 
 # A client that is started again must not repeat its values.
 first = time.time_ns() // 1_000_000
-for turn in range(3) if WEAKNESS == "ends-early" else count():
+for turn in range(4) if WEAKNESS == "ends-early" else count():
     if WEAKNESS == "new-keys":
         operate("write", turn, first + turn)
         operate("read", turn, None)
     else:
-        operate("read", turn % 2, None)
-        operate("write", turn % 2, first + turn)
+        operate("read", turn % 3, None)
+        operate("write", turn % 3, first + turn)

@@ -109,16 +109,26 @@ impl Requester {
         }
     }
 
-    /// Makes one operation that is not measured. An error is the kind of its failure.
+    /// Makes operations that are not measured: one for each sequence that has ever succeeded, or else any one. An error is the
+    /// kind of the first failure.
     pub(crate) async fn probe(&self, from: &Source) -> Result<(), String> {
         let time = Time::of(from, Duration::ZERO);
         let mut unread = Stopwatch::since(&time, 0);
-        let request = self.draw();
-        match self.make(request, &mut unread).await {
-            Ok(()) => Ok(()),
+        let first = self.draw();
+        let mut numbers = match &self.client {
+            Client::Http(client) => client.plan.numbers_of_served(first.number, self.nodes),
+            Client::Function(_) => Vec::new(),
+        };
+        numbers.extend(numbers.is_empty().then_some(first.number));
+        self.next_number.fetch_max(numbers.iter().max().map_or(0, |last| last + self.nodes), Relaxed);
+
+        for request in numbers.into_iter().map(|number| LoadRequest { number, key: self.keys.of(number) }) {
             // The first attempt may only have shown that its user must log in again.
-            Err(_) => self.make(request, &mut unread).await,
+            if self.make(request, &mut unread).await.is_err() {
+                self.make(request, &mut unread).await?;
+            }
         }
+        Ok(())
     }
 
     /// What has hindered requests since the last call.

@@ -113,6 +113,18 @@ impl Plan {
         }
     }
 
+    /// For each sequence whose last request was ever accepted, the first of these numbers that draws it.
+    pub(in crate::load) fn numbers_of_served(&self, first: u64, step: u64) -> Vec<u64> {
+        let served =
+            self.sequences.iter().filter(|it| it.last().is_some_and(|last| last.total.lock().accepted > 0));
+        let numbers = || (0..).map(|count| first + count * step);
+        served
+            .filter_map(|sequence| {
+                numbers().find(|number| std::ptr::eq(self.draw(*number).requests, &sequence[..]))
+            })
+            .collect()
+    }
+
     pub(in crate::load) fn totals(&self) -> RequestTotals {
         let mut totals = RequestTotals::new();
         for request in self.login.iter().chain(self.sequences.iter().flatten()) {

@@ -104,6 +104,7 @@ fn a_crash_that_no_later_read_could_show_makes_the_run_invalid() {
     ends(&(store("forgets", CRASH) + &client("ends-early")), RUN, INVALID, &[unread]);
     let no_old_key = "no key of `jepsen` was written before a crash";
     ends(&(store("forgets", CRASH) + &client("new-keys")), RUN, INVALID, &[no_old_key]);
+    ends(&(store("forgets", CRASH) + &client("overwrites")), RUN, INVALID, &[no_old_key]);
 
     let stays_stopped = "step = [{ sleep = '1s' }, { stop = { node = 'db' } }, { sleep = '3s' }]";
     ends(&(store("forgets", stays_stopped) + &client("sound")), RUN, INVALID, &[unread]);
@@ -203,4 +204,18 @@ fn a_search_may_allow_power_cuts_for_a_service_without_files() {
         "about = 'x'\nworlds = ['sim']\ncalm = '1s'\ndisk_faults = ['power-cut']\nnode = [{ name = 'n' }]
         step = [{ sleep = '1s' }]\nprocess = [{ on = 'n', command = ['sleep', '9999'] }]";
     ends(file, SEARCH, PASS, &["a power cut was only a crash"]);
+}
+
+#[test]
+fn an_audit_waits_for_the_end_of_a_power_cut_which_must_not_come_before_the_load() {
+    let file = |steps: [&str; 2]| {
+        let audit = "{ on = 'db', command = ['test', '-s', 'value-a', '-a', '{{loads.ask.put.accepted}}', '-gt', '0'] }";
+        store(
+            "sound",
+            &format!("step = [{}]\nexpect = [{{ id = 'audit', run = {audit} }}]", steps.join(", ")),
+        ) + &load("http = { to = 'db', port = 80, name = 'put', method = 'PUT', path = '/a', body = '1' }")
+    };
+    let (ask, cut) = ("{ load = 'ask' }", "{ fault = { power-cut = 'db', hold = '2s' } }");
+    ends(&file([ask, cut]), RUN, PASS, &[]);
+    ends(&file([&format!("{cut}, {{ sleep = '3s' }}"), ask]), RUN, INVALID, &["came before each load"]);
 }

@@ -1,5 +1,7 @@
 //! Ends faults.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use regatta_node::fault::network::Key;
 use regatta_node::world::{ContainerChange, NodeCommand, NodeError};
@@ -8,8 +10,10 @@ use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
 
 use super::injector::{FaultInjector, rule_of};
-use crate::run::session::{FaultRecord, Session, StepError};
+use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError};
 use crate::world::{Condition, runs_programs};
+
+const HOLDS_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether the end of a fault starts nodes. Such faults end last: their nodes would dial into the others, and delay their end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -203,6 +207,15 @@ impl FaultInjector {
         let with =
             |ending| self.session.faults.active_keys(|record| Ending::of(record) == ending && pick(record));
         [Ending::StartsNothing, Ending::MayStart, Ending::Starts].into_iter().flat_map(with).collect()
+    }
+
+    /// Waits until the faults of steps that have a `hold` have ended by themselves.
+    pub(crate) async fn outlast_holds(&self) {
+        let is_held = |it: &FaultRecord| matches!(it.origin, FaultOrigin::Step(_)) && it.fault.hold.is_some();
+        while !self.session.faults.active_keys(is_held).is_empty() {
+            tokio::time::sleep(HOLDS_CHECKED_EVERY).await;
+        }
+        drop(self.ending.write().await);
     }
 
     /// Ends all nemeses, faults and fault points.

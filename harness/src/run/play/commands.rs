@@ -43,6 +43,8 @@ impl ScenarioRunner {
         let commands: Vec<_> = commands.collect();
         let Some((first, ..)) = commands.first() else { return };
 
+        // A command cannot run on a node that is still down. After the timeout, it says so itself.
+        let _still_held = timeout(session.scenario.timeout, self.injector.outlast_holds()).await;
         session.results.lock().clients_stopped = Some(session.points.now());
         self.end_clients(Part::Expectation(*first)).await;
         for (index, id, run, within) in commands {

@@ -50,14 +50,28 @@ pub(super) fn unseen_loss(clients: &Clients<'_>, checker: &str, crashes: &[Durat
     }
 
     // An operation without a key may read any key.
-    let mut by_key: BTreeMap<&str, Uses> = BTreeMap::new();
+    let mut by_key: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in clients.operations(checker) {
-        by_key.entry(operation.key.as_deref()?).or_default().add(operation);
+        by_key.entry(operation.key.as_deref()?).or_default().push(operation);
     }
-    by_key.values().all(|uses| !uses.surround(crashes)).then(|| {
+    by_key.values().all(|operations| !could_show_loss(operations, crashes)).then(|| {
         format!(
-            "no key of `{checker}` was written before a crash or restart and read after it, so a lost write cannot show; \
-             read older keys again"
+            "no key of `{checker}` was written before a crash or restart and read after it without a new write in between, \
+             so a lost write cannot show; read older keys again"
         )
+    })
+}
+
+/// Whether the operations of one key have a write before a crash, and a read after it that no new value has hidden it from.
+fn could_show_loss(operations: &[&Operation], crashes: &[Duration]) -> bool {
+    let mut uses = Uses::default();
+    operations.iter().for_each(|operation| uses.add(operation));
+
+    let Some(written) = uses.first_write_ended else { return false };
+    crashes.iter().filter(|crash| **crash >= written).any(|crash| {
+        let later = || operations.iter().filter(|it| Duration::from_nanos(it.begun_ns) > *crash);
+        let overwrites = later().filter(|it| it.written.is_some() && it.end == End::Answered);
+        let overwritten_ns = overwrites.map(|it| it.ended_ns).min().unwrap_or(u64::MAX);
+        later().any(|it| it.shows > Shows::Nothing && it.begun_ns < overwritten_ns)
     })
 }

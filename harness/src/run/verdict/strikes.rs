@@ -7,7 +7,7 @@ use regatta_node::history::{ClientLog, End, Shows};
 use regatta_scenario::Scenario;
 use regatta_scenario::document::Stretch;
 use regatta_scenario::document::evidence::FaultEvidence;
-use regatta_scenario::model::{self, Action, Address, Expectation, FaultKind, NodeFault};
+use regatta_scenario::model::{self, Action, Address, Expectation, FaultKind, NodeFault, Rule};
 use regatta_text::{name_text, plural};
 
 use super::RunReport;
@@ -268,12 +268,24 @@ impl<'a> Strikes<'a> {
                 && ended.is_none_or(|ended| ended.as_secs_f64() > load.measured_s)
         };
         let is_met = loads.iter().any(|load| hits.iter().any(|strike| meets(load, strike)));
-        if is_met || loads.is_empty() || !self.times.is_empty() {
+        if loads.is_empty() || !self.times.is_empty() {
+            return None;
+        }
+
+        let Scenario { expectations, steps, .. } = &*self.session.scenario;
+        let is_early_cut =
+            |cut: &&Strike| cut.is_power_cut && loads.iter().all(|it| it.begun_s >= cut.begun.as_secs_f64());
+        let counts_requests = |it: &Expectation| matches!(&it.rule, Rule::Command { run, .. } if run.counted_requests().next().is_some());
+        if hits.iter().all(is_early_cut) && expectations.iter().any(counts_requests) {
+            return Some(format!(
+                "{fault} came before each load, so it could lose nothing that the audit counts; strike later"
+            ));
+        }
+        if is_met {
             return None;
         }
 
         // A load may be there only to write what an audit or a later step reads.
-        let Scenario { expectations, steps, .. } = &*self.session.scenario;
         let starts = self.session.results.lock().step_starts.clone();
         let mut later = steps.iter().zip(starts).filter(|(_, begun)| *begun > hits[0].begun);
         let reads_only_loads = |it: &Expectation| {

@@ -161,7 +161,9 @@ for i in $(seq 99); do say invoke write; say ok write; say invoke read; say ok r
 #[cfg_attr(not(all(target_arch = "x86_64", target_env = "gnu")), ignore = "it needs programs in `sim`")]
 fn a_crash_tests_nothing_unless_it_hits_a_program_and_a_key_is_used_on_both_sides() {
     let crash = "{ fault = { crash = 'db', hold = '100ms' } }";
-    assert_eq!(runs(&struck("1", crash), 0, &[])["evidence"]["notes"], Value::Null);
+    let reads_again = struck("1", crash).replace("sleep 0.3;", "sleep 0.3; say invoke read; say ok read;");
+    assert_eq!(runs(&reads_again, 0, &[])["evidence"]["notes"], Value::Null);
+    runs(&struck("1", crash), 2, &["without a new write in between"]);
     runs(&struck("1", &crash.replace("db", "spare")), 2, &["no process or load runs on `spare`"]);
 
     for strike in [crash, "{ kill = { process = 'server' } }"] {

@@ -131,8 +131,7 @@ impl IntervalHistograms {
 
     /// An HdrHistogram interval log whose lines are tagged with the load's id.
     pub(super) fn log(&self, id: &str) -> String {
-        let histograms: Vec<_> = self.intervals.iter().map(|times| merged([times])).collect();
-        let lines = (0..).zip(&histograms);
+        let lines = (0..).zip(self.intervals.iter().map(|times| merged([times])));
         write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)))
     }
 
@@ -168,9 +167,8 @@ mod tests {
         }
         let text = times.log("latency");
         assert!(text.lines().any(|line| line.starts_with("Tag=latency,")), "{text}");
-        let intervals = read_log(&text).expect("a log");
-        let whole = merge(&intervals).expect("intervals");
-        assert_eq!((intervals.len(), whole.len()), (3, 250));
+        let whole = merge(read_log(&text)).expect("intervals");
+        assert_eq!((read_log(&text).count(), whole.len()), (3, 250));
         assert_eq!(whole, times.whole());
     }
 

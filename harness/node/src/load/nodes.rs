@@ -1,6 +1,6 @@
 //! The figures of a load that several nodes have sent at the same time.
 
-use regatta_scenario::document::{Breakdown, Figures, Interval, merge, write_log};
+use regatta_scenario::document::{Breakdown, Figures, merge, write_log};
 
 use super::combine::{self, set_costs, worst};
 
@@ -14,15 +14,18 @@ pub fn merge_nodes(id: &str, mut nodes: Vec<Figures>) -> Result<Figures, String>
         return Ok(nodes.pop().unwrap_or_default());
     }
 
-    let logs = nodes.iter().map(|node| node.breakdown.intervals()).collect::<Result<Vec<_>, _>>()?;
-    let mut intervals: Vec<Interval> = logs.into_iter().flatten().collect();
-    intervals.sort_by_key(|interval| interval.begun);
-    let same_time = intervals.chunk_by(|one, other| one.begun == other.begun);
-    let merged: Vec<_> =
-        same_time.filter_map(|all| Some((all[0].begun, all[0].length, merge(all)?))).collect();
-    let times = merge(&intervals).ok_or("no node has recorded a response time")?;
+    let times = merge(nodes.iter().flat_map(|node| node.breakdown.intervals()));
+    let times = times.ok_or("no node has recorded a response time, or a log cannot be read")?;
 
-    let histograms = write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times)));
+    // The logs have the same intervals, but one may end sooner.
+    let mut logs = Vec::from_iter(nodes.iter().map(|node| node.breakdown.intervals().flatten().peekable()));
+    let merged = std::iter::from_fn(|| {
+        let (begun, length) =
+            logs.iter_mut().filter_map(|log| log.peek().map(|it| (it.begun, it.length))).min()?;
+        let same_time = logs.iter_mut().filter_map(|log| log.next_if(|it| it.begun == begun));
+        Some((begun, length, merge(same_time.map(Ok))?))
+    });
+    let histograms = write_log(id, merged);
     let mut breakdown = Breakdown { histograms, ..Breakdown::default() };
     for part in nodes.iter().map(|node| &node.breakdown) {
         part.lost.iter().for_each(|(begun, count)| breakdown.add_lost(*begun, *count));
@@ -76,7 +79,7 @@ mod tests {
         assert_eq!((all.count, all.replies, all.rate), (1_000, 1_000, 1_000.0));
         let [p90_us, p99_us] = [all.p90_us, all.p99_us].map(|us| us.expect("measured"));
         assert!((p90_us - 100.0).abs() < 1.0 && (p99_us - 10_000.0).abs() < 10.0, "{all:?}");
-        let log = all.breakdown.intervals().expect("a log");
+        let log = Vec::from_iter(all.breakdown.intervals().flatten());
         assert_eq!(log.iter().map(|interval| interval.times.len()).collect::<Vec<_>>(), [1_000]);
     }
 

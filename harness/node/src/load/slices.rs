@@ -82,7 +82,7 @@ mod tests {
         assert!(whole.p50_us.is_some_and(|us| (us - 50.0).abs() < 0.1), "{:?}", whole.p50_us);
         assert!(whole.cpu_us_per_message.is_some_and(|us| (us - 40.0).abs() < 1e-9));
         assert_eq!(whole.allocations_per_message, Some(2.5));
-        let begun: Vec<_> = whole.breakdown.intervals().expect("a log").iter().map(|one| one.begun).collect();
+        let begun: Vec<_> = whole.breakdown.intervals().flatten().map(|one| one.begun).collect();
         assert_eq!(begun, [Duration::ZERO, Duration::from_millis(100)]);
     }
 

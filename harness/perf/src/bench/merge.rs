@@ -30,17 +30,15 @@ pub(super) fn merge<'a>(runs: impl IntoIterator<Item = &'a ScenarioResult>) -> V
 fn result(mut rounds: Vec<Round<'_>>) -> LoadResult {
     rounds.sort_by(|(.., a), (.., b)| a.rate.total_cmp(&b.rate));
     // The figures do not depend on the logs: one that cannot be read only leaves charts out.
-    let logs: Vec<Vec<Interval>> =
-        rounds.iter().map(|(.., figures)| figures.breakdown.intervals().unwrap_or_default()).collect();
-    let times = document::merge(logs.iter().flatten());
+    let times = document::merge(rounds.iter().flat_map(|(.., figures)| figures.breakdown.intervals()));
     let lost: u64 = rounds.iter().map(|(.., figures)| figures.lost()).sum();
 
     let middle = rounds.len() / 2;
     let (run, load, figures) = rounds[middle];
-    let moment = |Interval { begun, length, times }: &Interval| {
-        let lost = figures.breakdown.lost.get(begun).copied().unwrap_or(0);
-        let at_s = (*begun + *length / 2).as_secs_f64();
-        (!times.is_empty() || lost > 0).then(|| Moment { at_s, times: Percentiles::of(times, lost) })
+    let moment = |Interval { begun, length, times }| {
+        let lost = figures.breakdown.lost.get(&begun).copied().unwrap_or(0);
+        let at_s = (begun + length / 2).as_secs_f64();
+        (!times.is_empty() || lost > 0).then(|| Moment { at_s, times: Percentiles::of(&times, lost) })
     };
 
     LoadResult {
@@ -54,7 +52,7 @@ fn result(mut rounds: Vec<Round<'_>>) -> LoadResult {
         figures: spreads(&rounds),
         distribution: times.as_ref().map(|times| distribution(times, lost)).unwrap_or_default(),
         times: times.as_ref().map(|times| Percentiles::of(times, lost)),
-        over_time: logs[middle].iter().filter_map(moment).collect(),
+        over_time: figures.breakdown.intervals().flatten().filter_map(moment).collect(),
         faults: faults(&run.timeline, load),
         steps: figures.steps.clone(),
         knee: figures.knee,

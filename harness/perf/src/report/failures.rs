@@ -33,21 +33,21 @@ impl Measurement {
 }
 
 fn chart(load: &LoadResult, round: &Figures) -> Option<Chart> {
-    let intervals = round.breakdown.intervals().ok().filter(|intervals| intervals.len() > 1)?;
-    let lost = &round.breakdown.lost;
-    let line = |name: &str, count: &dyn Fn(&Interval) -> u64| {
-        let point = |interval: &Interval| {
-            let middle = interval.begun + interval.length / 2;
-            (middle.as_secs_f64(), count(interval) as f64 / interval.length.as_secs_f64(), String::new())
+    let (mut answered, mut lost, mut end) = (Vec::new(), Vec::new(), 0.0);
+    for Interval { begun, length, times } in round.breakdown.intervals().flatten() {
+        let point = |count: u64| {
+            ((begun + length / 2).as_secs_f64(), count as f64 / length.as_secs_f64(), String::new())
         };
-        Line::new(name, LineStyle::Solid, intervals.iter().map(point).collect())
-    };
-    let lines = vec![
-        line("answered", &|interval| interval.times.len()),
-        line("lost", &|interval| lost.get(&interval.begun).copied().unwrap_or(0)),
-    ];
+        answered.push(point(times.len()));
+        lost.push(point(round.breakdown.lost.get(&begun).copied().unwrap_or(0)));
+        end = (begun + length).as_secs_f64();
+    }
+    if answered.len() <= 1 {
+        return None;
+    }
 
-    let end = intervals.last().map(|last| last.begun + last.length)?.as_secs_f64();
+    let lines =
+        vec![Line::new("answered", LineStyle::Solid, answered), Line::new("lost", LineStyle::Solid, lost)];
     let rates = Scale::from_zero(lines.iter().flat_map(|line| &line.points).map(|(_, rate, _)| *rate));
     let mut chart =
         Chart::new(load.title(), ("seconds", Scale::Linear(0.0, end)), ("requests a second", rates), lines);

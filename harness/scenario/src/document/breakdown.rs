@@ -36,11 +36,8 @@ impl Breakdown {
         *self == Self::default()
     }
 
-    /// The response times of each interval.
-    ///
-    /// # Errors
-    /// What is wrong with the histograms.
-    pub fn intervals(&self) -> Result<Vec<Interval>, String> {
+    /// The response times of each interval. An error says what is wrong with the histograms.
+    pub fn intervals(&self) -> impl Iterator<Item = Result<Interval, String>> {
         read_log(&self.histograms)
     }
 
@@ -71,7 +68,7 @@ impl Breakdown {
             }
             REQUEST => {
                 let (lost, interval) = rest.split_once(',')?;
-                let answered_ns = read_log(&format!("{interval}\n")).ok()?.pop()?.times;
+                let answered_ns = read_log(&format!("{interval}\n")).next()?.ok()?.times;
                 self.requests.add(&first.into(), &answered_ns, lost.parse().ok()?);
             }
             FAILED => self.failures.add(rest, first.parse().ok()?),
@@ -170,7 +167,7 @@ mod tests {
         written.add_lost(begun, 5);
 
         let read = Breakdown::from_log(&written.to_string());
-        let intervals = read.intervals().expect("a log");
+        let intervals = read.intervals().collect::<Result<Vec<_>, _>>().expect("a log");
         assert_eq!((intervals.len(), intervals[0].times.len()), (1, 3));
         assert_eq!(read.lost, [(intervals[0].begun, 7)].into());
     }

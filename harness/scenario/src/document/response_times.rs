@@ -1,11 +1,12 @@
 //! Response times: histograms in nanoseconds, their percentiles, and interval logs.
 
+use std::borrow::Borrow;
 use std::time::Duration;
 
 use base64::Engine as _;
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::interval_log::{
-    IntervalLogIterator, IntervalLogWriterBuilder, LogEntry, Tag,
+    IntervalLogHistogram, IntervalLogIterator, IntervalLogWriterBuilder, LogEntry, Tag,
 };
 use hdrhistogram::serialization::{Deserializer, V2DeflateSerializer};
 use serde::{Deserialize, Serialize};
@@ -111,16 +112,16 @@ pub struct Interval {
 
 /// Writes intervals as an HdrHistogram interval log whose lines are tagged with `id`.
 #[must_use]
-pub fn write_log<'a>(
+pub fn write_log(
     id: &str,
-    intervals: impl IntoIterator<Item = (Duration, Duration, &'a Histogram<u64>)>,
+    intervals: impl IntoIterator<Item = (Duration, Duration, impl Borrow<Histogram<u64>>)>,
 ) -> String {
     let (mut text, mut serializer) = (Vec::new(), V2DeflateSerializer::new());
     let mut builder = IntervalLogWriterBuilder::new();
     builder.add_comment("response times in nanoseconds").with_max_value_divisor(1e9);
     if let Ok(mut log) = builder.begin_log_with(&mut text, &mut serializer) {
         for (begun, length, times) in intervals {
-            if log.write_histogram(times, begun, length, Tag::new(id)).is_err() {
+            if log.write_histogram(times.borrow(), begun, length, Tag::new(id)).is_err() {
                 break;
             }
         }
@@ -128,35 +129,35 @@ pub fn write_log<'a>(
     String::from_utf8_lossy(&text).into_owned()
 }
 
-/// Reads an interval log.
+/// Reads an interval log. An error says what is wrong with the text.
 ///
-/// # Errors
-/// What is wrong with the text.
-pub fn read_log(text: &str) -> Result<Vec<Interval>, String> {
+/// It decodes one interval at a time, because a load has hundreds, and each takes 216 KiB.
+pub fn read_log(text: &str) -> impl Iterator<Item = Result<Interval, String>> {
     let mut deserializer = Deserializer::new();
-    let mut intervals = Vec::new();
-    for entry in IntervalLogIterator::new(text.as_bytes()) {
-        let entry = entry.map_err(|error| format!("not an interval log: {error:?}"))?;
-        let LogEntry::Interval(line) = entry else { continue };
+    let mut read = move |line: IntervalLogHistogram<'_>| {
         let bytes = base64::engine::general_purpose::STANDARD.decode(line.encoded_histogram());
         let bytes = bytes.map_err(|error| format!("an interval is not base64: {error}"))?;
         let times: Histogram<u64> = deserializer
             .deserialize(&mut &bytes[..])
             .map_err(|error| format!("an interval is not a histogram: {error}"))?;
-        intervals.push(Interval { begun: line.start_timestamp(), length: line.duration(), times });
-    }
-    Ok(intervals)
+        Ok(Interval { begun: line.start_timestamp(), length: line.duration(), times })
+    };
+    IntervalLogIterator::new(text.as_bytes()).filter_map(move |entry| match entry {
+        Ok(LogEntry::Interval(line)) => Some(read(line)),
+        Ok(_) => None,
+        Err(error) => Some(Err(format!("not an interval log: {error:?}"))),
+    })
 }
 
-/// One histogram over all intervals; `None` without intervals.
+/// One histogram over all intervals; `None` without intervals, or if one cannot be read.
 #[must_use]
-pub fn merge<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<Histogram<u64>> {
+pub fn merge(intervals: impl IntoIterator<Item = Result<Interval, String>>) -> Option<Histogram<u64>> {
     let mut intervals = intervals.into_iter();
-    let mut all = intervals.next()?.times.clone();
+    let mut all = intervals.next()?.ok()?.times;
     // Logs may come from other builds, with other bounds.
     all.auto(true);
     for interval in intervals {
-        all.add(&interval.times).ok()?;
+        all.add(interval.ok()?.times).ok()?;
     }
     Some(all)
 }

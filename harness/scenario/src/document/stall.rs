@@ -74,7 +74,7 @@ impl Figures {
             return None;
         }
 
-        let times = merge(&self.breakdown.intervals().ok()?)?;
+        let times = merge(self.breakdown.intervals())?;
         let buckets =
             times.iter_recorded().map(|at| (at.value_iterated_to() as f64 / 1e3, at.count_at_value()));
         Stall::among((&times).into(), buckets)

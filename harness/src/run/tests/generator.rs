@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use regatta_node::behaviour::{Behaviours, Setup};
 use regatta_node::http::{Pool, Request};
 use regatta_scenario::World;
-use regatta_scenario::document::{Hindrances, merge};
+use regatta_scenario::document::{Hindrances, Outcome, merge};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -142,7 +142,7 @@ fn an_attempt_that_outlasts_one_outage_does_not_prolong_the_wait_in_the_next() {
     let (report, _) = run(World::Sim, "", &format!("{GO}, {outage}, {outage}"), &load);
 
     let load = figures(&report);
-    let longest_ns = merge(&load.breakdown.intervals().expect("a log")).expect("times").max();
+    let longest_ns = merge(load.breakdown.intervals()).expect("times").max();
     // Each crash loses the request on the one open connection.
     assert!(load.errors <= 2 && longest_ns < 260_000_000, "{} lost, {longest_ns} ns", load.errors);
 }
@@ -242,4 +242,24 @@ fn what_the_client_allocates_is_no_cost_of_the_service() {
         figures(&report).allocations_per_message.expect("they are counted")
     });
     assert!((plain - with_headers).abs() < 0.1, "{plain}, {with_headers}");
+}
+
+#[test]
+fn a_load_whose_requests_wait_for_a_busy_executor_is_invalid() {
+    let mut behaviours = Behaviours::default();
+    // The thread that keeps the schedule is in time. Each request then holds up those that are due after it.
+    behaviours.add_request(
+        "block",
+        |_| (),
+        async |_, _| {
+            std::thread::sleep(Duration::from_millis(100));
+            Ok::<_, String>(())
+        },
+    );
+    let text = "about = 'x'\nnode = [{ name = 'user', cluster = false }]\nstep = [{ load = 'it' }]
+        load = [{ id = 'it', from = 'user', model = 'open', rate = 400, duration = '100ms', request = 'block' }]";
+
+    let report = run_file(text, World::Inproc, behaviours);
+    let said = format!("{:?}", report.findings);
+    assert!(report.outcome == Outcome::Invalid && said.contains("the load generator was late"), "{said}");
 }

@@ -92,24 +92,20 @@ impl Course {
         let measured = Duration::from_secs_f64(stretch.measured_s);
         let ended = stretch.ended_s.map_or(Duration::MAX, Duration::from_secs_f64);
         let is_one_measurement = load.slices <= 1 && figures.steps.is_empty();
-        let intervals = figures.breakdown.intervals().ok().filter(|_| is_one_measurement).unwrap_or_default();
+        let intervals = figures.breakdown.intervals().take_while(|_| is_one_measurement).flatten();
+        let mut slowest = Duration::ZERO;
+        let mut periods = Vec::from_iter(intervals.map(|Interval { begun, length, times }| {
+            slowest = slowest.max(Duration::from_nanos(times.max()));
+            Period { begun: measured + begun, over: measured + begun + length, replies: times.len(), lost: 0 }
+        }));
 
         // The measurement begins later than planned by the time that connections and logins take, which is not recorded.
-        let length = intervals.last().map_or(Duration::ZERO, |last| last.begun + last.length);
-        let delay = ended.saturating_sub(measured + length);
-        let slowest =
-            Duration::from_nanos(intervals.iter().map(|it| it.times.max()).max().unwrap_or_default());
+        let delay = ended.saturating_sub(periods.last().map_or(measured, |last| last.over));
+        for period in &mut periods {
+            period.over = (period.over + slowest + MARGIN).saturating_add(delay);
+        }
 
         // The log has rounded the starts of the intervals, and those of the losses may be exact.
-        let mut periods: Vec<Period> = intervals
-            .iter()
-            .map(|Interval { begun, length, times }| Period {
-                begun: measured + *begun,
-                over: (measured + *begun + *length + slowest + MARGIN).saturating_add(delay),
-                replies: times.len(),
-                lost: 0,
-            })
-            .collect();
         for (begun, lost) in &figures.breakdown.lost {
             let nearest = periods.iter_mut().min_by_key(|it| it.begun.abs_diff(measured + *begun));
             nearest.into_iter().for_each(|period| period.lost += lost);

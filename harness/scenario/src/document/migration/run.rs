@@ -40,8 +40,8 @@ pub(super) fn count_lost(figures: &mut Earlier<'_>) {
         return;
     }
 
-    let intervals = read_log(figures.get("/log").as_str().unwrap_or_default()).unwrap_or_default();
-    if let Some(times) = merge(&intervals) {
+    let log = figures.get("/log").as_str().unwrap_or_default().to_owned();
+    if let Some(times) = merge(read_log(&log)) {
         for (name, thousandths) in TIMES {
             figures.set(&format!("/{name}"), json!(Figure(Percentiles::at(&times, lost, thousandths))));
         }

@@ -1,8 +1,5 @@
 //! `regatta bench`: latency, throughput and costs of load scenarios.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
-
 use clap::Args;
 use regatta_harness::internal::{DockerOptions, Terminal};
 use regatta_perf::Error;
@@ -10,7 +7,7 @@ use regatta_perf::bench::{Benchmark, Plan, ScenarioFiles, UrlLoad, measure, stor
 use regatta_perf::results::{self, RunFolder};
 use regatta_scenario::World;
 use regatta_scenario::document::{Machine, revision};
-use regatta_suite::{Choice, Stop, Suite};
+use regatta_suite::{Choice, Scratch, Stop, Suite};
 use regatta_text::exit;
 
 use super::output::{Outputs, Progress, Shown, keep};
@@ -79,8 +76,8 @@ impl BenchArgs {
             let machine = self.docker.machine(&suite.info.machine)?;
             suite = suite.in_containers(self.docker.arguments(), machine);
         }
-        let scratch =
-            tempfile::Builder::new().permissions(Permissions::from_mode(ONLY_THE_OWNER)).tempdir()?;
+        // The scenarios for a URL may hold credentials.
+        let scratch = Scratch::new()?;
         let mut measurement = {
             let mut progress = Progress::new(terminal);
             let progress = &mut |text: &str| progress.show(text);
@@ -135,6 +132,3 @@ fn check_machine(baseline: &Benchmark, machine: &Machine) -> Result<(), Error> {
     }
     Err(format!("`{}` is from another kind of machine ({other}, not {machine})", baseline.name).into())
 }
-
-/// The scenarios for a URL may hold credentials.
-const ONLY_THE_OWNER: u32 = 0o700;

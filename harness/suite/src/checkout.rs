@@ -1,16 +1,14 @@
 //! The files of another revision, in a second working tree of the repository.
 
-use std::fs::{self, File, Permissions, TryLockError};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 
 use regatta_text::{files, name_text};
-use tempfile::TempDir;
 
 use crate::error::Error;
-use crate::{Stop, child};
+use crate::{Scratch, Stop, child};
 
 /// A working tree at one commit. Other gates wait for it until this is dropped.
 #[derive(Debug)]
@@ -23,7 +21,7 @@ pub struct Checkout {
     pub(crate) tree: PathBuf,
     _lock: File,
     /// The folder around it, if it does not stay for the next gate.
-    temporary: Option<TempDir>,
+    _temporary: Option<Scratch>,
 }
 
 impl Checkout {
@@ -48,20 +46,15 @@ impl Checkout {
 
         let tree = folder.join("tree");
         check_out(&root, &tree, &commit)?;
-        Ok(Self { commit, root, tree, _lock: lock, temporary: None })
+        Ok(Self { commit, root, tree, _lock: lock, _temporary: None })
     }
 
     /// As [`new`](Self::new), in a temporary folder. Below the user's working tree, a program could find that tree's files,
     /// as Node.js finds `node_modules` in any folder above.
     pub(crate) fn temporary(revision: &str, stop: &Stop) -> Result<Self, Error> {
-        // The programs of `root` run as `nobody`.
-        let mode = if rustix::process::geteuid().is_root() { 0o711 } else { 0o700 };
-        let folder = tempfile::Builder::new().prefix("regatta-base-").tempdir()?;
-        fs::set_permissions(folder.path(), Permissions::from_mode(mode))?;
-
-        let mut checkout = Self::new(Path::new("."), revision, folder.path(), stop)?;
-        checkout.temporary = Some(folder);
-        Ok(checkout)
+        let folder = Scratch::for_working_tree(for_git("sh"), &std::env::current_dir()?)?;
+        let checkout = Self::new(Path::new("."), revision, folder.path(), stop)?;
+        Ok(Self { _temporary: Some(folder), ..checkout })
     }
 
     /// Where a file or folder of the user's working tree is in this one; `None` if it is outside of the repository.
@@ -83,15 +76,6 @@ impl Checkout {
         // Without this folder, a run would look further up, and find the user's working tree.
         fs::create_dir_all(counterpart.join("results"))?;
         Ok(counterpart)
-    }
-}
-
-impl Drop for Checkout {
-    fn drop(&mut self) {
-        if self.temporary.is_some() {
-            // If this fails, Git's own `gc` drops the entry later.
-            let _ = git(&self.root, &["worktree", "remove", "--force", &self.tree.to_string_lossy()]);
-        }
     }
 }
 
@@ -129,12 +113,18 @@ pub fn text_at(revision: &str, file: &Path) -> Option<String> {
     git(Path::new("."), &["cat-file", "blob", "--", &format!("{revision}:./{}", file.to_str()?)]).ok()
 }
 
-pub(crate) fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
-    let mut git = Command::new("git");
+/// A program that runs Git.
+fn for_git(program: &str) -> Command {
+    let mut command = Command::new(program);
     // Git sets these for its hooks. A checkout of the base would change the user's own index or branch.
     for variable in ["GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"] {
-        git.env_remove(variable);
+        command.env_remove(variable);
     }
+    command
+}
+
+pub(crate) fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
+    let mut git = for_git("git");
     // The user's hooks are meant for the user's checkouts.
     git.args(["-c", "core.hooksPath=/dev/null"]);
 

@@ -1,4 +1,4 @@
-//! Programs that a measurement starts: Cargo, Git and trials. None outlives an interruption.
+//! Programs that a measurement starts: Cargo, Git and trials. None outlives the command.
 //!
 //! They stay in the process group of the command, so the terminal reaches them. A signal for the command alone does not.
 
@@ -19,12 +19,35 @@ pub const STOPS_WITHIN: Duration = Duration::from_millis(100);
 /// How long a program may take to clean up after SIGTERM.
 const ENDS_WITHIN: Duration = Duration::from_secs(3);
 
+/// As [`Command::spawn`]. On Linux, the program gets SIGTERM when this thread ends, so also if the command is killed.
+///
+/// # Errors
+/// The program cannot be started.
+pub fn spawn(command: &mut Command) -> io::Result<Child> {
+    #[cfg(target_os = "linux")]
+    {
+        use std::os::unix::process::CommandExt;
+
+        use rustix::process::{getpid, getppid, set_parent_process_death_signal};
+
+        let parent = getpid();
+        let bind = move || {
+            set_parent_process_death_signal(Some(Signal::TERM))?;
+            // The parent may have ended before that.
+            if getppid() == Some(parent) { Ok(()) } else { Err(rustix::io::Errno::SRCH.into()) }
+        };
+        // SAFETY: The closure only makes system calls. It neither allocates nor locks.
+        unsafe { command.pre_exec(bind) };
+    }
+    command.spawn()
+}
+
 /// As [`Command::output`], but the standard error is captured only if the command pipes it.
 ///
 /// # Errors
 /// The program cannot be started, or the measurement was interrupted.
 pub(crate) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error> {
-    let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+    let started = spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()));
     let mut child = started.map_err(|error| {
         Error::Usage(format!("cannot start `{}`: {error}", command.get_program().display()))
     })?;
@@ -57,7 +80,7 @@ pub(crate) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error
 
 /// As [`Command::status`], whose result this returns unless the measurement is interrupted.
 pub(crate) fn status(command: &mut Command, stop: &Stop) -> Result<io::Result<ExitStatus>, Error> {
-    let mut child = match command.spawn() {
+    let mut child = match spawn(command) {
         Ok(child) => child,
         Err(error) => return Ok(Err(error)),
     };

@@ -18,6 +18,7 @@
 // | `child` | ends the programs that it has started when it is interrupted |
 // | `processes` | lists the processes of the machine for that |
 // | `program` | a copy of the built program, which no later build changes |
+// | `scratch` | a temporary folder that no end of the command leaves behind |
 
 mod build;
 mod checkout;
@@ -32,6 +33,7 @@ mod processes;
 mod program;
 mod project;
 mod revision;
+mod scratch;
 mod view;
 
 use std::fs;
@@ -51,6 +53,7 @@ pub use program::{Program, Stop};
 pub use project::{Choice, no_suite};
 use project::{Sharing, Target};
 pub use revision::Base;
+pub use scratch::Scratch;
 
 /// The suite of this project, as built now.
 #[derive(Debug, Clone)]

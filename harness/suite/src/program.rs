@@ -8,14 +8,14 @@ use std::{fs, io};
 
 use regatta_scenario::document::{SuiteInfo, VIEW_VARIABLE};
 use regatta_scenario::{BuildCommand, files};
-use tempfile::TempDir;
 
 use crate::checkout::Checkout;
-use crate::child;
 use crate::error::Error;
+use crate::{Scratch, child};
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";
+const NO_EXECUTION: &str = "; if its file system is mounted with `noexec`, set TMPDIR to a folder on another";
 /// The likely cause if a build fails only in the base.
 const ONLY_THE_CHECKOUT: &str = "that build may change only its checkout and the caches of build tools, so that the two sides stay apart\n\
                                  let it install into the project, as with `pip install --target lib .`; keep other caches below `~/.cache`";
@@ -33,7 +33,7 @@ pub struct Program {
     pub containers: Vec<String>,
     /// The files that it runs with, unless they are those of the user's working tree.
     files: Option<Files>,
-    _folder: Arc<TempDir>,
+    _folder: Arc<Scratch>,
 }
 
 /// The files of a commit.
@@ -83,7 +83,7 @@ impl Program {
     /// It cannot be copied.
     pub fn copy(program: &Path, is_test: bool, stop: Stop) -> Result<Self, Error> {
         let failed = |error| Error::Usage(format!("cannot copy `{}`: {error}", program.display()));
-        let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
+        let folder = Scratch::new()?;
         let path = folder.path().join(program.file_name().unwrap_or_default());
         fs::copy(program, &path).map_err(failed)?;
         let id = format!("{:08x}", crc32fast::hash(&fs::read(&path)?));
@@ -167,7 +167,10 @@ pub(crate) fn command(program: &Path, is_test: bool) -> Command {
 
 /// Asks a suite what it can run, and how it was built.
 pub(crate) fn info(mut command: Command) -> Result<SuiteInfo, Error> {
-    let output = command.arg("describe").output()?;
+    let output = command.arg("describe").output().map_err(|error| {
+        let help = if error.kind() == io::ErrorKind::PermissionDenied { NO_EXECUTION } else { "" };
+        Error::Usage(format!("cannot start `{}`: {error}{help}", command.get_program().display()))
+    })?;
     serde_json::from_slice(&output.stdout).map_err(|_| {
         let (program, wrote) = (Path::new(command.get_program()), String::from_utf8_lossy(&output.stderr));
         let (program, wrote) = (program.display(), wrote.trim());

@@ -115,7 +115,7 @@ pub(crate) struct Trial {
 
 impl Trial {
     pub(crate) fn start(command: &mut Command, stop: &Stop) -> Result<Self, TrialError> {
-        let mut child = command.spawn().map_err(|source| {
+        let mut child = child::spawn(command).map_err(|source| {
             let program = PathBuf::from(command.get_program());
             TrialError::Start { program, source }
         })?;

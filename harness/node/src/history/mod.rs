@@ -47,7 +47,7 @@ pub(crate) use logs::{Entered, PRINTED, current_node, enter, enter_for_good, sub
 pub use logs::{Logs, line_time, logged_by, said_by_service};
 pub use masked::masked;
 pub use operations::{CALL, ClientLog, End, Operation, Shows, client_logs};
-pub use recorder::{Digest, EVENTS_MAX, Recorder};
+pub use recorder::{Digest, EVENTS_KEPT, EVENTS_MAX, Recorder};
 pub use register::LINEARIZABLE;
 pub(crate) use register::checker as register_checker;
 pub use rules::{AppliedFault, FinishedRun, LostPacket, Rules, Violation};

@@ -13,6 +13,7 @@ use regatta::{Clock, Pid, SystemClock};
 use regatta_os::files::without_temporary_names;
 use regatta_os::linked::start::has_crashed;
 use regatta_scenario::fnv;
+use serde_json::Value;
 
 use super::archive::Archive;
 use super::entities::EntityRecorder;
@@ -21,6 +22,10 @@ use super::panics;
 
 /// Events that are kept; older ones are dropped and counted. Those of clients go to the [`Archive`].
 pub const EVENTS_MAX: usize = 200_000;
+/// The same for the values in those events, which may have any size.
+const BYTES_MAX: usize = 128 << 20;
+/// Those bounds, for messages.
+pub const EVENTS_KEPT: &str = "only 200000 events or 128 MiB of them are kept";
 /// Panics that are kept beyond those events, so that a long run can still be checked for panics.
 const OLD_PANICS_MAX: usize = 1_000;
 
@@ -41,6 +46,8 @@ pub struct Recorder {
 #[derive(Debug, Default)]
 struct Kept {
     events: VecDeque<Event>,
+    /// The size of the values in `events`.
+    bytes: usize,
     dropped: u64,
     archive: Archive,
     /// The first panics among the dropped events.
@@ -98,13 +105,16 @@ impl Recorder {
     /// Adds an event that another OS process recorded.
     pub fn add(&self, event: Event) {
         let mut kept = self.kept.lock();
+        kept.bytes += bytes_of(&event);
         kept.events.push_back(event);
-        if kept.events.len() > EVENTS_MAX {
-            let oldest = kept.events.pop_front();
+
+        while kept.events.len() > EVENTS_MAX || kept.bytes > BYTES_MAX {
+            let oldest = kept.events.pop_front().expect("only events count towards the bounds");
+            kept.bytes -= bytes_of(&oldest);
             kept.dropped += 1;
-            oldest.iter().for_each(|event| kept.archive.offer(event));
-            if kept.old_panics.len() < OLD_PANICS_MAX {
-                kept.old_panics.extend(oldest.filter(|event| panics::message(event).is_some()));
+            kept.archive.offer(&oldest);
+            if kept.old_panics.len() < OLD_PANICS_MAX && panics::message(&oldest).is_some() {
+                kept.old_panics.push(oldest);
             }
         }
     }
@@ -200,8 +210,24 @@ impl Recorder {
         let mut kept = self.kept.lock();
         let mut events = kept.archive.take();
         events.extend(kept.events.drain(..));
+        kept.bytes = 0;
         events
     }
+}
+
+/// What the size of an event depends on: the texts and the elements of its value.
+fn bytes_of(event: &Event) -> usize {
+    fn within(value: &Value) -> usize {
+        match value {
+            Value::String(text) => text.len(),
+            Value::Array(all) => all.iter().map(|it| size_of::<Value>() + within(it)).sum(),
+            Value::Object(all) => {
+                all.iter().map(|(name, it)| name.len() + size_of::<Value>() + within(it)).sum()
+            }
+            _ => 0,
+        }
+    }
+    if let EventKind::Recorded { value, .. } = &event.kind { within(value) } else { 0 }
 }
 
 /// A short number that is equal for equal histories: FNV-1a over words.
@@ -234,6 +260,22 @@ mod tests {
         }
         let (events, forgotten) = recorder.events();
         assert_eq!((events.len(), events[0].at_ns, forgotten), (EVENTS_MAX, 10, 10));
+    }
+
+    #[test]
+    fn large_events_give_way_long_before_there_are_many() {
+        let recorder = Recorder::default();
+        for _ in 0..5 {
+            let value = "x".repeat(BYTES_MAX / 3).into();
+            recorder.record(EventKind::Recorded {
+                node: "n".into(),
+                label: "c".into(),
+                kind: "k".into(),
+                value,
+            });
+        }
+        let kept = recorder.kept.lock();
+        assert_eq!((kept.events.len(), kept.dropped), (3, 2));
     }
 
     #[test]

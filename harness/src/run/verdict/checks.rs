@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta_node::history::{
-    self, ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_MAX, FinishedRun, History, LINEARIZABLE,
+    self, ANSWERS_AGAIN, AppliedFault, ClientHistory, EVENTS_KEPT, FinishedRun, History, LINEARIZABLE,
     Linearizability, OPERATIONS_KEPT, Rules, Violation, calm_since_ns,
 };
 use regatta_scenario::condition::Condition;
@@ -200,7 +200,7 @@ impl<'a> Checks<'a> {
             }
             _ if !self.is_complete => return Checked::CutShort,
             (_, None) => {
-                let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
+                let message = format!("the history is too long to check: {EVENTS_KEPT}");
                 return no_verdict(message).into();
             }
             (None, Some(history)) => history,

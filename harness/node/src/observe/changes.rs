@@ -1,8 +1,9 @@
 //! Records what has changed between two observations as events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::names::changed_names;
 use super::views::Views;
 use crate::history::{EventKind, Recorder};
 use crate::world::NodeView;
@@ -29,19 +30,12 @@ pub fn record_changes(before: &Views, now: &Views, recorder: &Recorder) {
             }
         }
 
-        let has_same_names = before.map(|view| view.names()) == now.map(|view| view.names());
-        if has_same_names || now.is_some_and(|now| now.omits_names()) {
+        if now.is_some_and(|now| now.omits_names()) {
             continue;
         }
-        let owners = |view: Option<&Arc<NodeView>>| -> BTreeMap<String, String> {
-            view.into_iter().flat_map(|view| view.names().iter().cloned()).collect()
-        };
-        let (old, new) = (owners(before), owners(now));
-        for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
-            if old.get(name) != new.get(name) {
-                let owner = new.get(name).cloned();
-                recorder.record(EventKind::Name { node: node.clone(), name: name.clone(), owner });
-            }
+        for (name, owner) in changed_names(before.map(Arc::as_ref), now.map(Arc::as_ref)) {
+            let (name, owner) = (name.to_owned(), owner.map(str::to_owned));
+            recorder.record(EventKind::Name { node: node.clone(), name, owner });
         }
     }
 }

@@ -3,6 +3,7 @@
 mod changes;
 mod detection;
 pub mod entries;
+mod names;
 mod points;
 mod received;
 mod views;

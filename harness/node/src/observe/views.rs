@@ -13,6 +13,7 @@ use regatta_scenario::condition::Value;
 use regatta_scenario::condition::value::{list, map, number, record, text, texts};
 use regatta_scenario::model::{Build, Node, View};
 
+use super::names::Names;
 use crate::world::{LongCall, NodeHandle, NodeView, ProcessView};
 
 /// The views of the running nodes, by name.
@@ -45,8 +46,10 @@ pub fn long_calls(views: &Views) -> Vec<(&String, &LongCall)> {
 #[derive(Debug)]
 pub struct Observer {
     scenario: Arc<Scenario>,
-    /// Whether a condition uses `names`.
-    uses_names: bool,
+    /// `None` unless a condition uses `names`.
+    known_names: Option<Names>,
+    /// Whether a condition uses the field `names` of a node.
+    uses_names_of_nodes: bool,
     made: LiteMap<String, Made>,
     nodes: Value,
     names: Value,
@@ -63,9 +66,17 @@ struct Made {
 }
 
 impl Observer {
-    /// The variable `names` stays empty unless a condition `uses_names`.
-    pub fn new(scenario: Arc<Scenario>, uses_names: bool) -> Self {
-        Self { scenario, uses_names, made: LiteMap::new(), nodes: list([]), names: list([]) }
+    /// The variable `names` stays empty unless a condition `uses_names`, and so does the field of that name.
+    pub fn new(scenario: Arc<Scenario>, uses_names: bool, uses_names_of_nodes: bool) -> Self {
+        let known_names = uses_names.then(Names::default);
+        Self {
+            scenario,
+            known_names,
+            uses_names_of_nodes,
+            made: LiteMap::new(),
+            nodes: list([]),
+            names: list([]),
+        }
     }
 
     /// The variables `nodes` and `names`. `label` gives the label of a process, and `build` the build of a node.
@@ -87,25 +98,32 @@ impl Observer {
                     && made.build == build
             };
             if !self.made.get(&described.name).is_some_and(is_same) {
-                let value = node(described, build, view.map(|view| &**view), label);
+                let value = node(described, build, view.map(|view| &**view), self.uses_names_of_nodes, label);
                 self.made.insert(described.name.clone(), Made { view: view.cloned(), labels, build, value });
                 changed = true;
             }
         }
         if changed {
             self.nodes = list(self.scenario.nodes.iter().map(|node| self.made[&node.name].value.clone()));
-            if self.uses_names {
-                self.names = names(&self.scenario, views);
+            if let Some(names) = &mut self.known_names {
+                self.names = names.value(&self.scenario, views);
             }
         }
         (self.nodes.clone(), self.names.clone())
     }
 }
 
-fn node(described: &Node, build: Build, view: Option<&NodeView>, label: &dyn Fn(Pid) -> String) -> Value {
+fn node(
+    described: &Node,
+    build: Build,
+    view: Option<&NodeView>,
+    with_names: bool,
+    label: &dyn Fn(Pid) -> String,
+) -> Value {
     let not_running = NodeView::default();
     let shown = view.unwrap_or(&not_running);
     let counted = &shown.counted;
+    let names = if with_names { shown.names() } else { &[] };
     let groups = counted.groups.iter().map(|(group, members)| {
         let labels: BTreeSet<String> = members.iter().map(|member| label(*member)).collect();
         (group.as_str(), texts(labels))
@@ -131,55 +149,13 @@ fn node(described: &Node, build: Build, view: Option<&NodeView>, label: &dyn Fn(
         ("connections", texts(&shown.connections)),
         ("names_count", number(shown.names_count)),
         ("names_digest", text(&format!("{:016x}", shown.names_digest))),
-        ("names", map(shown.names().iter().map(|(name, owner)| (name.as_str(), text(owner))))),
+        ("names", map(names.iter().map(|(name, owner)| (name.as_str(), text(owner))))),
         ("groups", map(groups)),
         ("processes", list(processes)),
         ("handshakes_refused", number(counted.handshakes_refused)),
         ("requests_denied", number(counted.requests_denied)),
         ("messages_dropped", number(counted.messages_dropped)),
     ])
-}
-
-/// Each global name that any node knows, with its owners on each side.
-fn names(scenario: &Scenario, views: &Views) -> Value {
-    let mut owners: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (name, owner) in views.values().flat_map(|view| view.names()) {
-        owners.entry(name).or_default().insert(owner);
-    }
-    let sides = sides(scenario, views);
-    list(owners.iter().map(|(name, owners)| {
-        let sides = sides.iter().map(|side| {
-            let known = side.iter().filter_map(|node| views.get(*node)?.owner(name));
-            record([("nodes", texts(side)), ("owners", texts(known.collect::<BTreeSet<_>>()))])
-        });
-        record([("name", text(name)), ("owners", texts(owners)), ("sides", list(sides))])
-    }))
-}
-
-/// The connected components of the cluster.
-fn sides<'a>(scenario: &'a Scenario, views: &'a Views) -> Vec<Vec<&'a str>> {
-    let known: BTreeSet<&str> = scenario.nodes.iter().map(|node| node.name.as_str()).collect();
-    let mut sides: Vec<Vec<&str>> = Vec::new();
-    let mut placed: BTreeSet<&str> = BTreeSet::new();
-    for node in &scenario.nodes {
-        if !placed.insert(&node.name) {
-            continue;
-        }
-        let mut side = vec![node.name.as_str()];
-        let mut next = 0;
-        while let Some(name) = side.get(next).copied() {
-            next += 1;
-            for peer in views.get(name).iter().flat_map(|view| &view.connections) {
-                // A node may not have noticed yet that its peer is gone.
-                if views.contains_key(peer.as_str()) && known.contains(peer.as_str()) && placed.insert(peer) {
-                    side.push(peer);
-                }
-            }
-        }
-        side.sort_unstable();
-        sides.push(side);
-    }
-    sides
 }
 
 /// A view as text for a snapshot: without incarnations, serials, addresses and times.
@@ -219,7 +195,8 @@ mod tests {
     fn a_node_has_the_fields_that_conditions_are_checked_against() {
         let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
         let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
-        let Value::Map(made) = node(&scenario.nodes[0], Build::Current, None, &|_| String::new()) else {
+        let Value::Map(made) = node(&scenario.nodes[0], Build::Current, None, true, &|_| String::new())
+        else {
             panic!("a record")
         };
         let checked = BTreeSet::from_iter(regatta_scenario::condition::fields("nodes"));
@@ -230,7 +207,7 @@ mod tests {
     fn a_label_that_arrives_after_the_view_is_shown() {
         let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
         let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
-        let (mut observer, mut view) = (Observer::new(Arc::new(scenario), false), NodeView::default());
+        let (mut observer, mut view) = (Observer::new(Arc::new(scenario), false, false), NodeView::default());
         view.counted.groups.push(("g".to_owned(), vec!["<1.1>".parse().expect("a pid")]));
         let views = Views::from([("a".to_owned(), Arc::new(view))]);
         for label in ["<1.1>", "worker"] {

@@ -93,9 +93,12 @@ impl Monitor {
         // At a prompt, any variable can be asked for.
         let used = |variable: &&'static str| session.options.breakpoint.is_some() || is_read(*variable);
         let variables: BTreeSet<&'static str> = condition::variables().filter(used).collect();
+        let has_field = |chain: Vec<String>| chain[1..].iter().any(|field| field == "names");
+        let uses_names_of_nodes = session.options.breakpoint.is_some()
+            || conditions(scenario).flat_map(Condition::reads).any(has_field);
         let nodes = u32::try_from(scenario.nodes.len()).unwrap_or(u32::MAX);
         let state = State {
-            observer: Observer::new(scenario.clone(), variables.contains("names")),
+            observer: Observer::new(scenario.clone(), variables.contains("names"), uses_names_of_nodes),
             received: Received::default(),
             read: None,
             views: Views::new(),

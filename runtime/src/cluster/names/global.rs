@@ -88,7 +88,7 @@ impl ClusterNode {
         let mut all: Vec<_> =
             held.map(|(name, owner, _)| (name.to_string(), owner.node.to_string())).collect();
         drop(names);
-        all.sort();
+        all.sort_unstable();
         all
     }
 

@@ -104,6 +104,7 @@ impl Search<'_> {
                 self.parts(Part::Step);
                 self.first_of(self.best.with_sleeps_joined());
                 self.parts(Part::Process);
+                while self.first_of(self.best.with_half_a_group(as_written)) {}
                 while self.first_of(self.best.with_a_node_less(as_written)) {}
                 self.first_of(self.best.without_network());
             }

@@ -5,6 +5,9 @@ use super::{Draft, Part, strikes_key};
 use crate::model::CONDITION_KEYS;
 use crate::tree::{Node, Table, Value};
 
+/// A smaller group is quickly shrunk node by node.
+const HALVED_MIN: u64 = 8;
+
 impl Draft {
     /// The number of nodes.
     pub fn nodes(&self) -> u64 {
@@ -21,6 +24,21 @@ impl Draft {
             None => vec![self.without(at, name)],
         });
         smaller.flat_map(|draft| [draft.counted_down(self.nodes(), as_written), draft]).collect()
+    }
+
+    /// The same with half of each large group. A run costs about the square of its nodes, so this saves most of the time.
+    pub fn with_half_a_group(&self, as_written: Option<&str>) -> Vec<Self> {
+        let groups = self.tree.tables("node").enumerate().filter(|(_, node)| count(node) >= HALVED_MIN);
+        let halves = groups.filter_map(|(at, node)| Some((at, node.text("name")?, count(node)))).map(
+            |(at, group, count)| {
+                let mut half = self.clone();
+                for number in (count.div_ceil(2) + 1..=count).rev() {
+                    half.forget_last(at, group, number);
+                }
+                half
+            },
+        );
+        halves.flat_map(|draft| [draft.counted_down(self.nodes(), as_written), draft]).collect()
     }
 
     /// Removes a `[[node]]` table, whose only node has this name.
@@ -44,13 +62,17 @@ impl Draft {
             if index != count {
                 draft.swap(&format!("{group}{index}"), &last);
             }
-            if let Some(node) = draft.tables_mut("node").nth(at) {
-                node.set("count", count - 1);
-            }
-            draft.forget(&last);
+            draft.forget_last(at, group, count);
             draft
         };
         (1..=count).rev().map(less).collect()
+    }
+
+    fn forget_last(&mut self, at: usize, group: &str, count: u64) {
+        if let Some(node) = self.tables_mut("node").nth(at) {
+            node.set("count", count - 1);
+        }
+        self.forget(&format!("{group}{count}"));
     }
 
     /// Removes everything that refers to a node. From a list of nodes, removes only the node.
@@ -100,10 +122,10 @@ impl Draft {
         }
     }
 
-    /// Reduces the number of nodes, and of a node's peers, by one in conditions.
+    /// Replaces an earlier number of `nodes`, and of a node's peers, by today's in conditions.
     fn counted_down(&self, nodes: u64, as_written: Option<&str>) -> Self {
         let smaller = |token: &str| match token.parse::<u64>() {
-            Ok(number) if number == nodes || number + 1 == nodes => number.checked_sub(1),
+            Ok(number) if number == nodes || number + 1 == nodes => number.checked_sub(nodes - self.nodes()),
             _ => None,
         };
         let mut draft = self.clone();

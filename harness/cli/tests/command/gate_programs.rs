@@ -11,7 +11,7 @@ const SERVER: &str = r#"
 import os, socket, sys, time
 held = b"x" * (MIB << 20)
 seconds = MS * int(sys.argv[1]) / 1000
-if "/regatta-base-" in __file__ and "STARTS" in os.environ:
+if "/tree/" in __file__ and "STARTS" in os.environ:
     with open(os.environ["STARTS"], "a") as starts:
         starts.write("x")
         if starts.tell() == 5:
@@ -263,7 +263,7 @@ fn a_run_builds_fills_in_variables_and_has_the_figures_of_the_node_that_serves()
 
     let refused = folder.command().args(["run", FILE]).env("TOKEN", "secret\n").output().expect("it runs");
     let text = String::from_utf8_lossy(&refused.stdout);
-    assert!(text.contains("not sent with the value of `TOKEN`") && !text.contains("secret"), "{text}");
+    assert!(text.contains("`TOKEN` has a line break") && !text.contains("secret"), "{text}");
 
     let output =
         folder.command().args(["run", FILE, "--json", "-"]).env("TOKEN", "abc").output().expect("it runs");

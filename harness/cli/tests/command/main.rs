@@ -2,6 +2,7 @@
 
 mod acl;
 mod attach;
+mod bodies;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 mod c_library;
 mod ca;

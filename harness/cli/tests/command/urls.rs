@@ -237,7 +237,7 @@ fn values_reach_the_server_as_they_were_given() {
     );
 
     // The mistake is the file's, and not the server's.
-    assert_ends(&run("body.id != row.Id"), 2, "no row has the column `Id`");
+    assert_ends(&run("body.id != row.idd"), 2, "no row has the column `idd`");
 }
 
 #[test]
@@ -262,4 +262,30 @@ fn a_field_of_graphql_is_never_replaced_by_the_key() {
     assert_ends(&run("{key}"), 65, "write `{{literal.key}}` or `{ key }`");
     let ended = run("{{literal.key}}");
     assert!(lines.try_iter().any(|line| line == "{issues{key}}"), "{}", ended.text);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_killed_bench_leaves_neither_its_load_nor_its_copy_behind() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("it is bound"));
+    let folder = Folder::new();
+    let temporary = folder.path().join("tmp");
+    fs::create_dir(&temporary).expect("a folder");
+    let mut command = folder.command();
+    let mut bench =
+        command.args(["bench", &url, "--duration=1h"]).env("TMPDIR", &temporary).spawn().expect("it starts");
+
+    // The first connection only probes the address.
+    let (seen, lines) = channel();
+    let load =
+        listener.incoming().flatten().find(|stream| stream.peek(&mut [0]).is_ok_and(|bytes| bytes > 0));
+    bench.kill().and_then(|()| bench.wait()).expect("it ends");
+
+    // A load that goes on would keep its connection for an hour, so this would not return.
+    answer(&load.expect("a connection"), &seen);
+    drop(lines);
+    while fs::read_dir(&temporary).expect("a folder").next().is_some() {
+        thread::sleep(std::time::Duration::from_millis(10));
+    }
 }

@@ -266,3 +266,53 @@ fn a_load_finds_a_service_that_refuses_all_requests_after_a_crash() {
         assert_ends(&ended, code, text);
     }
 }
+
+const BROWSED: &str = r#"
+about = "Users log in through a form, and page through their list."
+node = [{ name = "web", cluster = false }, { name = "user", cluster = false }]
+process = [{ on = "web", command = ["/usr/bin/python3", "{{project}}/shop.py"], ready.port = 8080 }]
+step = [{ load = "it" }]
+
+[[load]]
+id = "it"
+from = "user"
+model = "closed"
+messages = 4
+
+[load.http]
+to = "web"
+port = 8080
+users = "users.csv"
+headers.Accept-Encoding = "gzip"
+name = "list"
+path = "{{kept.home}}"
+check = "body.owner == user.name"
+next = '''extract(headers.link, '<([^>]*)>; rel="next"')'''
+
+[[load.http.login]]
+name = "form"
+path = "/login"
+keep.token = '''extract(text, 'name="csrfmiddlewaretoken" value="([^"]*)"')'''
+
+[[load.http.login]]
+name = "login"
+method = "POST"
+path = "/login"
+headers.Content-Type = "application/x-www-form-urlencoded"
+body = "csrfmiddlewaretoken={{kept.token}}&name={{user.name}}"
+status = 302
+keep.home = "headers.location"
+"#;
+
+#[test]
+#[ignore = "needs Django"]
+fn users_log_in_through_a_form_of_django_and_page_through_a_list() {
+    let folder = Folder::new();
+    folder.write("shop.py", include_str!("../data/django_shop.py"));
+    folder.write("users.csv", "Name\nZoë & Co\nBob\n");
+    folder.write("it.toml", BROWSED);
+    assert_ends(&folder.regatta(["run", "it.toml"]), 0, "20 answered");
+
+    folder.write("it.toml", BROWSED.replace("{{kept.token}}", "forged"));
+    assert_ends(&folder.regatta(["run", "it.toml"]), 2, "status 403 (login)");
+}

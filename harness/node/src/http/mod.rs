@@ -18,5 +18,6 @@ pub use events::{Event, Events};
 pub use pool::{Answer, Pool};
 pub(crate) use pool::{BodyUse, CLIENT_LIMITS, ON_HINDRANCE, OnHindrance, Reply};
 pub use request::Request;
-pub(crate) use request::encode_path;
+pub(crate) use request::{encode_path, set_length};
+pub(crate) use response::BODY_BYTES_MAX;
 pub use response::Response;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use http_body_util::Full;
+use hyper::body::Body as _;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use regatta_os::allocation::uncounted_future;
@@ -79,8 +80,7 @@ impl Request {
             request.headers_mut().append(parse::<HeaderName>(name)?, parse(value)?);
         }
 
-        // hyper would leave out a length of 0, without which some servers refuse a POST.
-        request.headers_mut().entry(CONTENT_LENGTH).or_insert(body.len().into());
+        set_length(&mut request);
         Ok(request)
     }
 }
@@ -96,6 +96,14 @@ impl fmt::Debug for Request {
 pub(crate) fn encode_path(path: &str) -> String {
     const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
     utf8_percent_encode(path, ENCODED).to_string()
+}
+
+/// hyper would leave out a length of 0, without which some servers refuse a POST. A GET should lack it (RFC 9110, section 8.6).
+pub(crate) fn set_length(request: &mut Outgoing) {
+    let length = request.body().size_hint().lower();
+    if length > 0 || !request.method().is_safe() {
+        request.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
+    }
 }
 
 /// Checks a part of a request.

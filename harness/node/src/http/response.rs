@@ -6,7 +6,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::Bytes;
 use hyper::HeaderMap;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use regatta_os::allocation::uncounted;
 use serde::de::DeserializeOwned;
 
@@ -74,7 +74,8 @@ impl Response {
     }
 
     pub(super) async fn read_body(&mut self) -> Result<Vec<u8>, Failure> {
-        let mut body = Vec::new();
+        let announced = self.body.size_hint().lower().min(BODY_BYTES_MAX as u64);
+        let mut body = uncounted(|| Vec::with_capacity(announced as usize));
         while let Some(part) = self.next_part().await? {
             uncounted(|| body.extend_from_slice(&part));
             within_bound(body.len())?;
@@ -107,12 +108,12 @@ pub(super) fn unknown(cause: impl Display) -> Failure {
 }
 
 pub(super) fn within_bound(bytes: usize) -> Result<(), Failure> {
-    if bytes > BYTES_MAX {
-        Err(unknown(format_args!("it has more than {} MiB", BYTES_MAX >> 20)))
+    if bytes > BODY_BYTES_MAX {
+        Err(unknown(format_args!("it has more than {} MiB", BODY_BYTES_MAX >> 20)))
     } else {
         Ok(())
     }
 }
 
 /// The most that is held of a response. A stream without an end must not take all memory.
-const BYTES_MAX: usize = 64 << 20;
+pub(crate) const BODY_BYTES_MAX: usize = 64 << 20;

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::{Events, Pool, Request, Response};
+use super::{Endpoint, Events, Pool, Request, Response};
 use crate::behaviour::Failure;
 
 /// Only keeps a test from hanging.
@@ -258,3 +258,17 @@ const _: () = {
     const fn has_auto_traits<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
     has_auto_traits::<(Request, Response, Events)>();
 };
+
+#[tokio::test]
+async fn each_address_of_a_name_that_takes_a_connection_is_used() {
+    let [(_one, first), (_other, second), (closed, third)] = [listen().await, listen().await, listen().await];
+    drop(closed);
+
+    let found = Endpoint::listening([third, first, second].map(Endpoint::plain).into(), DEADLINE).await;
+    let addresses = Vec::from_iter(found.expect("two listen").iter().map(|endpoint| endpoint.address));
+    assert_eq!(addresses, [first.min(second), first.max(second)]);
+
+    let refused =
+        Endpoint::listening(vec![Endpoint::plain(third)], DEADLINE).await.expect_err("none listens");
+    assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+}

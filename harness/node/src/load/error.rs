@@ -63,8 +63,17 @@ pub(crate) enum LoadError {
         /// The greatest delay.
         worst: Duration,
     },
-    /// Requests were not sent, because the load generator had reached this limit.
-    #[error("{count} requests were not sent, and the figures would blame the service: {limit}")]
+    /// A closed load has waited for the checks of bodies, so its rate would be that of the checks.
+    #[error(
+        "the load generator cannot keep up: it has waited for the checks of bodies for {:.0} % of its time, so the rate would \
+         describe those checks and not the system; check less of a body, or send at a fixed rate",
+        share * 100.0
+    )]
+    Checking { share: f64 },
+    /// Requests have failed, because the load generator had reached this limit.
+    #[error(
+        "{count} requests have failed in the load generator, and the figures would blame the service: {limit}"
+    )]
     ClientLimit { count: u64, limit: &'static str },
     /// The load generator's thread could not be started.
     #[error("the load generator could not be started: {0}")]

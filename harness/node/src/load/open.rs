@@ -157,8 +157,7 @@ pub(super) struct Sent {
     pub(super) answers: Answers,
     /// How late the generator was with each request.
     pub(super) late: Histogram<u64>,
-    /// The same with the wait for the executor, if each request is a task. The service may share that executor, so this
-    /// makes no load invalid.
+    /// The same with the wait for the executor, if each request is a task.
     pub(super) delays: Option<Histogram<u64>>,
 }
 
@@ -220,15 +219,18 @@ pub(super) async fn run(
         }
     }
 
-    let delays = Percentiles::from(delays.as_ref().unwrap_or(&late));
-    trial.late = Some(late);
+    let reported = Percentiles::from(delays.as_ref().unwrap_or(&late));
+    // In a simulation the generator takes no time, so only the scenario makes a task wait.
+    let delays = delays.filter(|_| from.virtual_clock.is_none());
+    trial.undelayed = delays.is_some().then(|| service.clone());
+    trial.late = delays.or(Some(late));
     let figures = &mut trial.figures;
     figures.requests = requests;
     figures.errors = requests.saturating_sub(figures.replies);
     figures.offered_rate = requests as f64 / offer.length.as_secs_f64().max(f64::MIN_POSITIVE);
     figures.service_p99_us = Some(Percentiles::of(&service, figures.errors).p99_us);
-    figures.send_delay_p99_us = Some(delays.p99_us);
-    figures.send_delay_max_us = Some(delays.max_us);
+    figures.send_delay_p99_us = Some(reported.p99_us);
+    figures.send_delay_max_us = Some(reported.max_us);
     Ok(trial.finish())
 }
 
@@ -247,7 +249,12 @@ pub(super) fn punctual(trial: &Trial) -> Result<(), LoadError> {
         let allowed = response.mul_f64(LATE_SHARE_MAX).max(LATE);
         let share = share_later_than(trial, allowed);
         // Late requests may take half of the places above the quantile.
-        if share > (1.0 - quantile) / 2.0 {
+        let are_many = share > (1.0 - quantile) / 2.0;
+        // Among a hundred requests one is already many, although it need not move the quantile.
+        let moves_it = trial.undelayed.as_ref().is_none_or(|times| {
+            response > Duration::from_nanos(times.value_at_quantile(quantile)) + allowed / 2
+        });
+        if are_many && moves_it {
             let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us.unwrap_or_default() / 1e6);
             return Err(LoadError::Late { share, allowed, worst });
         }

@@ -99,6 +99,7 @@ pub(super) async fn measure(
     if trial.figures.replies == 0 {
         return Err(trial.why_nothing());
     }
+    trial.check_waits()?;
     if is_still_rising {
         trial.hindrances.add(&format!(
             "saturation that is only that of {in_flight_max} connections; raise `http.connections`"

@@ -16,6 +16,8 @@ pub(super) struct Tail {
     pub(super) places: u64,
     /// For how long those places were in use, all together.
     pub(super) busy: Duration,
+    /// For how long the only place of a closed load was busy with checks.
+    pub(super) stood: Duration,
 }
 
 impl Tail {
@@ -36,6 +38,6 @@ impl Tail {
         let at_pace_of_window = self.window.mul_f64(replies as f64 / self.replies_in_window as f64);
         // A slow request still counts for its own place. So a stall that holds up all requests counts in full.
         let of_each_place = self.busy.checked_div(self.places as u32).unwrap_or_default();
-        at_pace_of_window.max(of_each_place).min(elapsed)
+        at_pace_of_window.max(of_each_place).min(elapsed).saturating_sub(self.stood)
     }
 }

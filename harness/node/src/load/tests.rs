@@ -168,6 +168,10 @@ fn lateness_is_judged_beside_the_response_times_that_it_would_spoil() {
     assert!(late.contains("4.0 % of the requests left more than 500"), "{late}");
     assert!(open::punctual(&trial([50, 2_000], 60)).is_err(), "a slow tail does not excuse a spoilt median");
 
+    let mut unmoved = trial([50, 50], 4);
+    unmoved.undelayed = Some(unmoved.whole.clone());
+    assert!(open::punctual(&unmoved).is_ok(), "without the delays, the figures would be the same");
+
     let mut unanswered = trial([50, 50], 4);
     unanswered.whole.reset();
     assert!(open::punctual(&unanswered).is_ok(), "the lateness would hide why each request has failed");

@@ -12,8 +12,12 @@ use super::combine::sum;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
+use super::requests::CHECKS_BEHIND;
 use super::tail::Tail;
 use crate::http::CLIENT_LIMITS;
+
+/// The share of its time for which a closed load may wait for checks.
+const WAIT_SHARE_MAX: f64 = 0.1;
 
 /// One measurement.
 #[derive(Debug, Clone)]
@@ -36,6 +40,10 @@ pub(super) struct Trial {
     pub(super) handled: u64,
     /// Of an open load: how late the generator was with each request, in nanoseconds.
     pub(super) late: Option<Histogram<u64>>,
+    /// Of an open load through a client: the response times without that lateness.
+    pub(super) undelayed: Option<Histogram<u64>>,
+    /// Of a closed load: for how long each of its places has waited for checks of bodies, on average.
+    pub(super) waited_for_checks: Duration,
     /// What [`finish`](Self::finish) needs to take idle time off `elapsed`.
     pub(super) tail: Tail,
 }
@@ -58,6 +66,8 @@ impl Trial {
             hindrances: Hindrances::default(),
             handled: 0,
             late: None,
+            undelayed: None,
+            waited_for_checks: Duration::ZERO,
             tail: Tail::default(),
         }
     }
@@ -74,6 +84,7 @@ impl Trial {
     pub(super) fn append(&mut self, next: &Self) {
         self.count(next);
         self.elapsed += next.elapsed;
+        self.waited_for_checks += next.waited_for_checks;
         self.times.append(&next.times);
     }
 
@@ -115,6 +126,7 @@ impl Trial {
     /// There was no reply, or the client was at its limits.
     pub(super) fn report(&self, load: &Load, trials: &[Self]) -> Result<Figures, LoadError> {
         self.check_client()?;
+        self.check_waits()?;
         if self.figures.replies == 0 {
             return Err(self.why_nothing());
         }
@@ -131,14 +143,22 @@ impl Trial {
         Ok(Figures { breakdown, steps, ..self.figures.clone() })
     }
 
-    /// Checks that no request has failed for a lack of ports or files. Such a loss is not the service's.
+    /// Checks that no request has failed for a lack of ports, files or time for checks. Such a loss is not the service's.
     pub(super) fn check_client(&self) -> Result<(), LoadError> {
         for (kind, count) in self.failures.by_count() {
-            if let Some(limit) = CLIENT_LIMITS.into_iter().find(|limit| kind.contains(limit)) {
+            if let Some(limit) =
+                CLIENT_LIMITS.into_iter().chain([CHECKS_BEHIND]).find(|limit| kind.contains(limit))
+            {
                 return Err(LoadError::ClientLimit { count, limit });
             }
         }
         Ok(())
+    }
+
+    /// Checks that a closed load had its requests in flight, and not waiting for the generator.
+    pub(super) fn check_waits(&self) -> Result<(), LoadError> {
+        let share = self.waited_for_checks.div_duration_f64(self.elapsed);
+        if share > WAIT_SHARE_MAX { Err(LoadError::Checking { share: share.min(1.0) }) } else { Ok(()) }
     }
 
     /// The error of a trial without a reply.

@@ -100,6 +100,7 @@ words! {
         StartsWith = "startsWith",
         EndsWith = "endsWith",
         Matches = "matches",
+        Extract = "extract",
         Max = "max",
         Min = "min",
         Int = "int",
@@ -117,7 +118,7 @@ impl Function {
     /// The number of arguments, including the one before the dot.
     pub(super) const fn arguments(self) -> RangeInclusive<usize> {
         match self {
-            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches => 2..=2,
+            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches | Self::Extract => 2..=2,
             Self::Max | Self::Min => 1..=usize::MAX,
             _ => 1..=1,
         }
@@ -127,7 +128,7 @@ impl Function {
     pub(super) const fn takes(self) -> &'static str {
         match self {
             Self::Size => "a list, a map, a text or bytes",
-            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches => "a text",
+            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches | Self::Extract => "a text",
             Self::Max | Self::Min => "numbers or texts, or one list of them",
             Self::Int => "a number in the range of `int`",
             Self::Uint => "a number in the range of `uint`",
@@ -143,7 +144,7 @@ impl Function {
     pub(super) fn example(self) -> String {
         let name = self.name();
         match self {
-            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches => {
+            Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches | Self::Extract => {
                 format!("nodes[0].name.{name}('n')")
             }
             Self::Max | Self::Min => format!("{name}(nodes.map(n, n.nodes_down))"),

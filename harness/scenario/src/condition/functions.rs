@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use regex_lite::Regex;
+
 use super::budget::{Budget, OPERATION_STEPS};
 use super::datum::Datum;
 use super::expression::Function;
@@ -27,7 +29,10 @@ pub(super) fn call(
         Function::Contains => Some(Datum::Bool(text(0)?.contains(&**text(1)?))),
         Function::StartsWith => Some(Datum::Bool(text(0)?.starts_with(&**text(1)?))),
         Function::EndsWith => Some(Datum::Bool(text(0)?.ends_with(&**text(1)?))),
-        Function::Matches => Some(Datum::Bool(patterns.matches(text(0)?, text(1)?, budget)?)),
+        Function::Matches => {
+            Some(Datum::Bool(patterns.for_search(text(0)?, text(1)?, budget)?.is_match(text(0)?)))
+        }
+        Function::Extract => Some(extract(patterns.for_search(text(0)?, text(1)?, budget)?, text(0)?)),
         Function::Max => Some(extreme(Ordering::Greater, arguments, budget)?),
         Function::Min => Some(extreme(Ordering::Less, arguments, budget)?),
         Function::Size => size(first).map(|size| Datum::Int(size as i64)),
@@ -41,6 +46,13 @@ pub(super) fn call(
         Function::Dyn => Some(first.clone()),
     };
     result.ok_or_else(|| NoValue::wrong(function.takes(), first))
+}
+
+/// The first group that takes part in the first match, or else the whole match. It is null without a match.
+fn extract(pattern: &Regex, text: &str) -> Datum {
+    let found =
+        pattern.captures(text).and_then(|groups| groups.iter().skip(1).flatten().next().or(groups.get(0)));
+    found.map_or(Datum::Null, |part| Datum::Text(part.as_str().into()))
 }
 
 /// The largest or the smallest of the arguments, or of the elements of the only one.

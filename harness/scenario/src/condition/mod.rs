@@ -12,7 +12,7 @@
 //! `false && 32`.
 //!
 //! Conditions are more permissive than CEL. Kinds of numbers mix in arithmetic, where an `int` and a `uint` give an
-//! `int`. `max` and `min` are built in, and every function is also a method. `string` accepts any value, and
+//! `int`. `max`, `min` and `extract` are built in, and every function is also a method. `string` accepts any value, and
 //! `string(1.0)` is `'1.0'`. Every string literal may contain line breaks. `has(a.b)` is false if `a` is not a map.
 
 // | Files | Job |
@@ -23,7 +23,7 @@
 // | `check` | finds the flaws of an expression |
 // | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
 // | `coverage`, `vacuity` | which parts have had a value in a run, and which have tested nothing |
-// | `reads` | which variables and fields a condition names |
+// | `reads`, `needs` | which variables and fields a condition names, and which parts of a value it needs |
 // | `intervals` | whether the interval of a search decides the result |
 // | `response` | expressions over an HTTP response |
 // | `explain` | shows the value of each part |
@@ -38,6 +38,7 @@ mod expression;
 mod functions;
 mod intervals;
 mod lex;
+mod needs;
 mod no_value;
 mod observation;
 mod operators;
@@ -64,6 +65,7 @@ use crate::document::FigureInfo;
 pub use check::Ids;
 pub use explain::{Explanation, LINES_MAX};
 pub use intervals::Undecided;
+pub use needs::Needs;
 pub use no_value::NoValue;
 pub use observation::Observation;
 pub use reads::{OF_CONNECTIONS, OF_MAILBOXES};

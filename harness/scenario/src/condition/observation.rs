@@ -24,6 +24,17 @@ impl Observation {
         observation
     }
 
+    /// An observation of a response, which has only these variables.
+    pub fn of_response(variables: impl IntoIterator<Item = (&'static str, Value)>) -> Self {
+        Self { variables: variables.into_iter().collect() }
+    }
+
+    /// Whether a variable has a value.
+    #[must_use]
+    pub fn has(&self, variable: &str) -> bool {
+        self.variables.contains_key(variable)
+    }
+
     // These two are not generic, so they are optimised even where the caller is not.
     fn empty() -> Self {
         let empty = |is_list| if is_list { list([]) } else { map(std::iter::empty()) };

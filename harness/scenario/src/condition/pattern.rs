@@ -1,4 +1,4 @@
-//! The regular expressions of `matches`, with a bound on their cost.
+//! The regular expressions of `matches` and `extract`, with a bound on their cost.
 
 use std::sync::Arc;
 
@@ -24,26 +24,25 @@ const KEPT_MAX: usize = 8;
 pub(super) struct Patterns(Vec<Regex>);
 
 impl Patterns {
-    /// Whether `pattern` matches a part of `text`.
-    pub(super) fn matches(
+    /// The compiled `pattern`, with one search of `text` paid for.
+    pub(super) fn for_search(
         &mut self,
         text: &str,
         pattern: &Arc<str>,
         budget: &mut Budget,
-    ) -> Result<bool, NoValue> {
+    ) -> Result<&Regex, NoValue> {
         // A search visits each state at most once for each byte. Only a count makes more states than the pattern is long.
         let states = if pattern.contains('{') { STATES_MAX } else { 2 * pattern.len() + 4 };
         budget.spend(states.saturating_mul(text.len() + 1))?;
-        if let Some(kept) = self.0.iter().find(|kept| kept.as_str() == &**pattern) {
-            return Ok(kept.is_match(text));
+        if let Some(kept) = self.0.iter().position(|kept| kept.as_str() == &**pattern) {
+            return Ok(&self.0[kept]);
         }
 
         budget.spend(states.saturating_mul(pattern.len()))?;
         let compiled = compile(pattern).map_err(NoValue::Unusable)?;
-        let found = compiled.is_match(text);
         self.0.truncate(KEPT_MAX - 1);
         self.0.insert(0, compiled);
-        Ok(found)
+        Ok(&self.0[0])
     }
 }
 

@@ -92,7 +92,7 @@ impl HttpRequests {
         self.reads_bodies() || self.requests().any(|request| request.name.is_some())
     }
 
-    /// Whether a request has `check` or `keep`, so that a body can be wrong.
+    /// Whether a request has `check`, `keep` or `next`, so that a body can be wrong.
     #[must_use]
     pub fn reads_bodies(&self) -> bool {
         self.requests().flat_map(HttpRequest::expressions).next().is_some()

@@ -24,7 +24,7 @@ pub struct HttpRequest {
     pub name: Option<Arc<str>>,
     /// The method, such as `POST`.
     pub method: String,
-    /// The whole path, with its query.
+    /// The whole path, with its query. If it begins with a value, that value is a link.
     pub path: Vec<RequestPiece>,
     /// Names and values, with the headers that all requests of the load have.
     pub headers: Vec<(String, Vec<RequestPiece>)>,
@@ -36,6 +36,8 @@ pub struct HttpRequest {
     pub check: Option<Condition>,
     /// The values that later requests can use, by their names.
     pub keep: Vec<(String, Condition)>,
+    /// The link to the next page. The request is sent again, to that link, for as long as there is one.
+    pub next: Option<Condition>,
 }
 
 impl HttpRequest {
@@ -52,7 +54,7 @@ impl HttpRequest {
 
     /// The expressions that read its response.
     pub fn expressions(&self) -> impl Iterator<Item = &Condition> {
-        self.check.iter().chain(self.keep.iter().map(|(_, value)| value))
+        self.check.iter().chain(self.keep.iter().map(|(_, value)| value)).chain(&self.next)
     }
 }
 

@@ -33,8 +33,12 @@ impl Written {
         if !is_token(&written.method) {
             f.report("method", "`method` must be one word", "for example \"POST\"");
         }
-        if f.has("path") && !written.path.starts_with('/') {
-            f.report("path", "`path` must begin with `/`", "name the server in `to` and `port`, or in `url`");
+        if f.has("path") && !written.path.starts_with('/') && !begins_with_link(&written.path) {
+            f.report(
+                "path",
+                "`path` must begin with `/`, or with a link such as `{{kept.place}}`",
+                "name the server in `to` and `port`, or in `url`",
+            );
         }
         if written.path.contains('#') {
             f.warn("path", "`#` and what follows it are not sent", "write `%23` to send a `#`");
@@ -48,6 +52,11 @@ impl Written {
         let values = self.headers.iter().map(|(_, value)| ("headers", value));
         [("path", &self.path), ("body", &self.body)].into_iter().chain(values)
     }
+}
+
+/// Whether a path begins with a value, which then is a link.
+pub(super) fn begins_with_link(path: &str) -> bool {
+    matches!(pieces(path).first(), Some(RequestPiece::Value(..)))
 }
 
 /// Splits a text at its placeholders.
@@ -83,7 +92,7 @@ pub(super) fn check_placeholders(f: &Fields<'_>, key: &str, text: &str) {
     if let Some((_, name)) = placeholders(text).find(|(_, name)| value(name).is_none()) {
         f.flaw(key, format!("a request has no placeholder `{{{{{name}}}}}`"), help);
     } else if ["{{row.", "{{user."].iter().any(|start| text.match_indices(start).any(is_malformed)) {
-        let help = "write `_` for each character of a column's name that is no ASCII letter, digit or `-`";
+        let help = "write `_` for each character of a column's name that is no letter, digit or `-`";
         f.flaw(key, "the placeholder of a column is malformed", help);
     } else if let Some((_, name)) = in_single_braces(text).find(|(_, name)| value(name).is_some()) {
         // Files of 0.1.6 mean the placeholder, and GraphQL means a field. Nothing tells them apart for certain.

@@ -150,8 +150,10 @@ fn sequences(f: &Fields<'_>, written: &Written, available: &Available<'_>) -> Ve
         return vec![Sequence { weight: 1, requests: vec![available.request(f, written)] }];
     };
 
-    f.allow(["name", "check"]);
-    for key in ["name", "method", "path", "body", "status", "check"].into_iter().filter(|key| f.has(key)) {
+    f.allow(["name", "check", "next"]);
+    for key in
+        ["name", "method", "path", "body", "status", "check", "next"].into_iter().filter(|key| f.has(key))
+    {
         f.report(
             key,
             format!("beside `sequence`, `{key}` belongs to no request"),

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::fields::{Fields, Given};
 use super::limits::{SEQUENCE_REQUESTS_MAX, WEIGHT_MAX};
-use super::request_text::{Written, pieces};
+use super::request_text::{Written, begins_with_link, pieces};
 use super::schema;
 use crate::condition::{Condition, Wanted};
 use crate::diagnostic::{Problem, suggestion};
@@ -62,6 +62,9 @@ impl Available<'_> {
             self.expression(given, Wanted::Condition)
         });
 
+        let next = f.value("next", "body.next", &schema::text, |given| self.expression(given, Wanted::Value));
+        let base_path = if begins_with_link(&written.path) { "" } else { self.base_path };
+
         // So the header with the token is left out of the login that fetches the token.
         let shared = self.headers.iter().filter(|(name, value)| {
             self.lacks_in(value).is_none()
@@ -70,7 +73,7 @@ impl Available<'_> {
         HttpRequest {
             name: name.optional().map(Into::into),
             method: written.method.clone(),
-            path: pieces(&format!("{}{}", self.base_path, written.path)),
+            path: pieces(&format!("{base_path}{}", written.path)),
             headers: shared
                 .chain(&written.headers)
                 .map(|(name, value)| (name.clone(), pieces(value)))
@@ -79,6 +82,7 @@ impl Available<'_> {
             statuses: written.statuses.clone(),
             check: check.optional(),
             keep: Vec::new(),
+            next: next.optional(),
         }
     }
 

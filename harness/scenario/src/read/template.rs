@@ -105,7 +105,14 @@ pub(super) fn built_in(name: &str) -> Option<Piece> {
 pub(super) fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(start, _)| {
         let rest = text[start..].strip_prefix("{{")?;
-        let end = rest.find(|char: char| !char.is_ascii_alphanumeric() && !"_-.".contains(char))?;
+        // The columns of a table have names in any script.
+        let is_column = rest.starts_with("row.") || rest.starts_with("user.");
+        let is_in_name = |char: char| {
+            char.is_ascii_alphanumeric()
+                || "_-.".contains(char)
+                || is_column && !char.is_ascii() && !char.is_whitespace()
+        };
+        let end = rest.find(|char| !is_in_name(char))?;
         let is_name = rest.starts_with(|char: char| char.is_ascii_alphanumeric());
         (is_name && rest[end..].starts_with("}}")).then(|| (start, &rest[..end]))
     })

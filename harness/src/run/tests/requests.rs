@@ -210,8 +210,7 @@ fn a_lack_of_ports_is_not_booked_to_the_service() {
 
     let report = run_load(World::Sim, "from = 'n1', model = 'closed', messages = 15", behaviours);
     assert_eq!(report.outcome, Outcome::Invalid);
-    let why =
-        "5 requests were not sent, and the figures would blame the service: the client has run out of ports";
+    let why = "5 requests have failed in the load generator, and the figures would blame the service: the client has run out of ports";
     assert!(report.findings[0].message.starts_with(why), "{:?}", report.findings);
 }
 

@@ -34,6 +34,13 @@ const SHOPPING: &str = r#"
         { name = "order", method = "POST", path = "/orders", keep = { id = "body.id", tag = "headers.etag" } },
         { name = "receipt", path = "/receipt?{{kept.tag}}", check = "body.id == kept.id && body.token == kept.token" },
     ]"#;
+const ONCE: &str = "from = 'user1'\nmodel = 'closed'\nmessages = 1";
+const BROWSING: &str = r#"
+    login = [
+        { name = "form", path = "/form", keep.guard = '''extract(text, 'value="([^"]*)"')''' },
+        { name = "enter", method = "POST", path = "/enter", body = "{{kept.guard}}", status = 303, keep.home = "headers.location" },
+    ]
+    sequence.request = { name = "list", path = "{{kept.home}}", next = "body.next" }"#;
 const NUMBERS: &str =
     r#"{"all":[1767225624.4444265,1.000000000000000001,123456789012345678901234],"price":2.50}"#;
 
@@ -85,6 +92,19 @@ async fn answer(
             format!(r#"{{"id": {id}, "token": "{token}"}}"#).into_response()
         }
         "/numbers" => NUMBERS.into_response(),
+        "/form" => ([("Set-Cookie", "guard=7")], r#"<input name="guard" value="7">"#).into_response(),
+        "/enter" if header("cookie") == "guard=7" => {
+            let headers = [("Set-Cookie", "session=s; Path=/list"), ("Location", "http://web/list/first")];
+            (StatusCode::SEE_OTHER, headers).into_response()
+        }
+        "/enter" => StatusCode::FORBIDDEN.into_response(),
+        "/list/first" if header("cookie") != "session=s; guard=7" => StatusCode::FOUND.into_response(),
+        "/list/first" if shop.flaw == "leads away" => r#"{"next": "http://user1/list"}"#.into_response(),
+        "/list/first" if shop.flaw == "circles" => r#"{"next": "first"}"#.into_response(),
+        "/list/first" if uri.query().is_none() => r#"{"next": "?page[n]=2"}"#.into_response(),
+        "/list/first" => r#"{"next": "last"}"#.into_response(),
+        "/list/last" if shop.flaw == "apologises" => "sorry".into_response(),
+        "/list/last" => r#"{"next": null, "id": ""}"#.into_response(),
         _ => ().into_response(),
     }
 }
@@ -182,7 +202,7 @@ fn a_wrong_body_is_a_finding_and_no_error_even_in_the_warm_up() {
     for (flaw, what, value) in [
         ("confuses", "body of `receipt`", "body.id is -1"),
         ("apologises", "body of `order`", "no JSON"),
-        ("compresses", "body of `order`", "is compressed"),
+        ("compresses", "body of `order`", "is damaged"),
     ] {
         let (report, _) = run(flaw, &format!("{OPEN}\nwarmup = '1s'"), SHOPPING);
         let [found] = &report.findings[..] else { panic!("{:#?}", report.findings) };
@@ -206,7 +226,7 @@ fn a_file_can_bound_its_wrong_bodies_itself() {
 fn a_value_from_a_file_stays_one_value_in_a_path_a_form_and_json() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rows.csv");
-    std::fs::write(&file, "name;count\r\n\"é/?&=\"\"\\{key}\";2\r\n..;007\r\n").expect("it is written");
+    std::fs::write(&file, "name;count\r\n\"é/?&=\"\"\\{key}\";2\r\n...;007\r\n").expect("it is written");
     let requests = r#"sequence.request = [
         { name = "json", path = "/a/{{row.name}}", body = '["\"{{row.name}}", {{row.name}}, {{row.count}}, "{{row.count}}"]' },
         { name = "form", path = "/", headers.Content-Type = "application/x-www-form-urlencoded", body = "a={{row.name}}&b" },
@@ -220,7 +240,7 @@ fn a_value_from_a_file_stays_one_value_in_a_path_a_form_and_json() {
     let body = |index: usize| serde_json::from_str::<Value>(&seen[index].1).expect("JSON");
     assert_eq!((&seen[0].0, body(0)), (&format!("/a/{encoded}"), json!([format!("\"{name}"), name, 2, "2"])));
     assert_eq!(seen[1].1, format!("a={encoded}&b"));
-    assert_eq!((&*seen[2].0, body(2)), ("/a/%2E%2E", json!(["\"..", "..", "007", "007"])));
+    assert_eq!((&*seen[2].0, body(2)), ("/a/...", json!(["\"...", "...", "007", "007"])));
     assert_eq!(seen[4], seen[0], "the rows begin again");
 }
 
@@ -287,4 +307,53 @@ fn a_check_that_has_tested_nothing_makes_the_run_invalid() {
         );
     }
     assert_eq!(play("!has(body.token) || body.token.size() > 0").outcome, Outcome::Pass);
+}
+
+#[test]
+fn a_user_logs_in_through_a_form_and_pages_through_a_list() {
+    let (report, seen) = run("", ONCE, BROWSING);
+
+    assert_eq!(
+        (report.outcome, of_request(&report, "list.replies")),
+        (Outcome::Pass, 3.0),
+        "{:?}",
+        report.findings
+    );
+    let paths = Vec::from_iter(seen.iter().map(|(path, _)| path));
+    assert_eq!(paths, ["/form", "/enter", "/list/first", "/list/first?page[n]=2", "/list/last"]);
+    assert_eq!(seen[1].1, r#""7""#, "a text stays a text");
+}
+
+#[test]
+fn a_list_that_was_not_read_to_its_end_is_lost_wrong_or_no_evidence() {
+    let in_segment = BROWSING.replace(
+        r#"{ name = "list", path = "{{kept.home}}", next = "body.next" }"#,
+        r#"[{ name = "a", path = "/list/last", keep.id = "body.id" }, { name = "b", path = "/list/{{kept.id}}" }]"#,
+    );
+    for (flaw, http, requests, why) in [
+        ("leads away", BROWSING, 3, "its link leads to another server"),
+        ("circles", BROWSING, 1_002, "more than 1000 pages"),
+        ("apologises", BROWSING, 5, "`body.next` has no value"),
+        ("", &BROWSING.replace("body.next", "body.nxet"), 3, "has found no link in any response"),
+        ("", &in_segment, 3, "`id` is empty"),
+    ] {
+        let (report, seen) = run(flaw, ONCE, http);
+        let said = format!("{:?} {:?}", report.findings, report.notes);
+        // The file tolerates a load without figures.
+        let has_no_pass = report.outcome != Outcome::Pass || report.figures.is_empty();
+        assert!(has_no_pass && said.contains(why), "{why}: {said}");
+        assert_eq!(seen.len(), requests, "{why}");
+    }
+}
+
+#[test]
+fn a_table_gives_whole_paths_and_whole_bodies() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("rows.csv");
+    std::fs::write(&file, "Путь,Body\n/a b/c?d=%2F,\"{\"\"n\"\": 1}\"\n").expect("it is written");
+
+    let (report, seen) =
+        run("", ONCE, &format!("data = {file:?}\npath = '{{{{row.путь}}}}'\nbody = '{{{{row.body}}}}'"));
+    assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
+    assert_eq!(seen, [("/a%20b/c?d=%2F".to_owned(), r#"{"n": 1}"#.to_owned())]);
 }

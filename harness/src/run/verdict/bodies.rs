@@ -48,6 +48,8 @@ pub(super) fn judge(session: &Session) -> Vec<Gap> {
                 let has_check = checked_requests(load).any(|checked| checked == name);
                 let lead = if has_check { "`check` had nothing to judge: " } else { "" };
                 Some(format!("{lead}no request `{request}` is known to have got an accepted status"))
+            } else if total.links_followed == 0 && total.wrong_bodies == 0 && has_pages(load, name) {
+                Some(format!("the `next` of `{request}` has found no link in any response"))
             } else {
                 let vacuity = total.vacuity.as_ref();
                 vacuity.map(|why| {
@@ -85,6 +87,11 @@ fn report_wrong_body(session: &Session, load: &Load, name: &str, total: &Request
 fn checked_requests(load: &Load) -> impl Iterator<Item = &str> {
     let requests = load.http().into_iter().flat_map(HttpRequests::requests);
     requests.filter(|it| it.check.is_some()).map(|it| it.name.as_deref().unwrap_or_default())
+}
+
+fn has_pages(load: &Load, name: &str) -> bool {
+    let mut requests = load.http().into_iter().flat_map(HttpRequests::requests);
+    requests.any(|it| it.next.is_some() && it.name.as_deref().unwrap_or_default() == name)
 }
 
 fn subject(load: &Load, name: &str) -> Subject {

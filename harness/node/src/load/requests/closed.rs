@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_os::allocation::uncounted;
-use regatta_scenario::model::{Amount, Load};
+use regatta_scenario::model::{Amount, Load, LoadModel};
 use tokio::task::JoinSet;
 
 use super::requester::Requester;
@@ -44,6 +44,8 @@ pub(in crate::load) async fn run(
             until,
             before_warm: 0,
             closed_at: None,
+            stood: 0,
+            waited: 0,
         }),
     });
 
@@ -51,17 +53,25 @@ pub(in crate::load) async fn run(
     let places: JoinSet<()> =
         uncounted(|| (0..senders * in_flight).map(|_| shared.clone().repeat()).collect());
     places.join_all().await;
+    let hindrances = requester.end_trial().await;
 
-    let State { trial, before_warm, closed_at, .. } = &mut *shared.state.lock();
+    let State { trial, before_warm, closed_at, stood, waited, .. } = &mut *shared.state.lock();
     let mut trial = std::mem::replace(trial, uncounted(|| Trial::new(load, in_flight)));
     reading.since(load, from, 2 * trial.handled, &mut trial.figures);
-    trial.hindrances = requester.take_hindrances();
+    trial.hindrances = hindrances;
     trial.figures.requests = trial.figures.replies + trial.figures.errors;
     // Without the time that measured requests have spent in the warm-up, a slow service would get too high a rate.
     let lead = Duration::from_nanos(*before_warm / (senders * in_flight).max(1));
     trial.elapsed = trial.elapsed.max(load.amount.length()) + lead;
     trial.tail.window = Duration::from_nanos(closed_at.unwrap_or_default().saturating_sub(warm));
     trial.tail.busy += Duration::from_nanos(*before_warm);
+
+    // With one request at a time, the server is idle during a check. With more, no arithmetic gives the rate without checks.
+    if senders == 1 && load.model == LoadModel::Closed(vec![1]) {
+        trial.tail.stood = Duration::from_nanos(*stood);
+    } else {
+        trial.waited_for_checks = Duration::from_nanos(*waited / (senders * in_flight).max(1));
+    }
     trial.finish()
 }
 
@@ -83,6 +93,9 @@ struct State {
     before_warm: u64,
     /// Since when no request may begin, once a place has found that out.
     closed_at: Option<u64>,
+    /// The sums of these times of the measured [`Stopwatch`]es.
+    stood: u64,
+    waited: u64,
 }
 
 enum Until {
@@ -135,10 +148,11 @@ impl Shared {
     }
 
     fn record(&self, begun: u64, ended: u64, result: &Result<(), String>, watch: &Stopwatch<'_>) {
-        let State { trial, until, before_warm, closed_at } = &mut *self.state.lock();
+        let State { trial, until, before_warm, closed_at, stood, waited } = &mut *self.state.lock();
+        let took = ended - begun - watch.stood;
         if result.is_ok() {
             trial.handled += 1;
-            self.meter.iter().for_each(|meter| meter.record(ended - begun));
+            self.meter.iter().for_each(|meter| meter.record(took));
         }
 
         // A request counts if it ends after the warm-up. So a stall that begins in the warm-up shows.
@@ -154,6 +168,8 @@ impl Shared {
 
         let measured = |at: u64| Duration::from_nanos(at.saturating_sub(self.warm));
         trial.elapsed = trial.elapsed.max(measured(ended));
+        *stood += watch.stood.min(ended - self.warm);
+        *waited += watch.waited.min(ended - self.warm);
         watch.add_to(&mut trial.named);
         match result {
             Ok(()) => {
@@ -163,7 +179,7 @@ impl Shared {
                 };
                 trial.tail.replies_in_window += u64::from(is_in_window);
                 trial.figures.replies += 1;
-                trial.times.record(measured(ended), ended - begun);
+                trial.times.record(measured(ended), took);
             }
             Err(kind) => {
                 trial.figures.errors += 1;

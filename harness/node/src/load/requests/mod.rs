@@ -20,6 +20,6 @@ pub(super) mod open;
 mod requester;
 mod stopwatch;
 
+pub(super) use http::{CHECKS_BEHIND, RowsError, connections};
 pub use http::{RequestTotal, RequestTotals, WrongBody};
-pub(super) use http::{RowsError, connections};
 pub(crate) use requester::{LoadStates, Requester};

@@ -59,7 +59,7 @@ pub(in crate::load) async fn send(
     let trial = &mut answers.trial;
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
-    trial.hindrances = requester.take_hindrances();
+    trial.hindrances = requester.end_trial().await;
     let delays = Some(shared.delays.lock().clone());
     Ok(Sent { answers, late, delays })
 }
@@ -79,14 +79,14 @@ impl Shared {
         let (due, begun) = (schedule.due[index], schedule.time.now());
         schedule.sent_at[index].store(begun, Relaxed);
         delays.lock().saturating_record(begun.saturating_sub(due).max(1));
-        let mut watch = Stopwatch::since(&schedule.time, due);
+        let mut watch = Stopwatch::scheduled(&schedule.time, due);
         let result = requester.request(&mut watch).await;
         uncounted(|| self.record(index, result, &watch));
     }
 
     fn record(&self, index: usize, result: Result<(), String>, watch: &Stopwatch<'_>) {
         let Self { schedule, answers, .. } = self;
-        let now = schedule.time.now();
+        let now = watch.now();
 
         if schedule.is_measured(index) {
             watch.add_to(&mut answers.lock().trial.named);

@@ -36,7 +36,7 @@ pub(crate) struct Requester {
 
 enum Client {
     Function(MakeRequest),
-    Http(http::Client),
+    Http(Box<http::Client>),
 }
 
 /// What a node keeps from slice to slice, by the id of the load.
@@ -67,6 +67,7 @@ impl Requester {
     pub(crate) async fn new(
         load: &Load,
         requests: &Requests,
+        from: &Source,
         setup: &Setup,
         behaviours: &Behaviours,
         states: &LoadStates,
@@ -76,9 +77,8 @@ impl Requester {
         let client = match &requests.client {
             RequestClient::Http(given) => {
                 let plan = states.plan(&load.id, given)?;
-                Client::Http(
-                    http::Client::new(load, given, requests.timeout, plan, setup, &hindrances).await?,
-                )
+                let new = http::Client::new(load, given, requests.timeout, plan, from, setup, &hindrances);
+                Client::Http(Box::new(new.await?))
             }
             RequestClient::Function { name, args } => {
                 let connect = behaviours.requests.get(name).ok_or_else(unknown)?;
@@ -128,11 +128,15 @@ impl Requester {
                 self.make(request, &mut unread).await?;
             }
         }
+        self.end_trial().await;
         Ok(())
     }
 
-    /// What has hindered requests since the last call.
-    pub(super) fn take_hindrances(&self) -> Hindrances {
+    /// Waits for the checks that are left. Returns what has hindered requests since the last call.
+    pub(super) async fn end_trial(&self) -> Hindrances {
+        if let Client::Http(client) = &self.client {
+            client.finish_checks().await;
+        }
         std::mem::take(&mut self.hindrances.lock())
     }
 

@@ -363,7 +363,9 @@ impl Agent {
     async fn requester(&self, load: usize) -> Result<Option<Arc<Requester>>, NodeError> {
         let load = &self.context.scenario.loads[load];
         let Some(requests) = load.round.requests() else { return Ok(None) };
-        let new = Requester::new(load, requests, &self.setup, &self.context.behaviours, &self.load_states);
+        let from = self.source_of_load();
+        let new =
+            Requester::new(load, requests, &from, &self.setup, &self.context.behaviours, &self.load_states);
         Ok(Some(Arc::new(Box::pin(new).await?)))
     }
 

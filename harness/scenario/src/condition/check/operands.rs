@@ -83,6 +83,10 @@ impl Check<'_> {
                 self.search(span, function, arguments);
                 Shape::Bool
             }
+            Function::Extract => {
+                self.search(span, Function::Matches, arguments);
+                Shape::TEXT
+            }
             Function::Max | Function::Min => self.extreme(span, function, arguments),
             Function::Size | Function::Int | Function::Uint => Shape::Number,
             Function::Double => Shape::Double,
@@ -164,7 +168,11 @@ const fn takes(function: Function, shape: &Shape) -> bool {
     use Shape::{Any, Bool, Bytes, Double, List, Map, MixedMap, Number, Record, Text};
 
     match function {
-        Function::Contains | Function::StartsWith | Function::EndsWith | Function::Matches => {
+        Function::Contains
+        | Function::StartsWith
+        | Function::EndsWith
+        | Function::Matches
+        | Function::Extract => {
             matches!(shape, Any | Text(_))
         }
         Function::Size => {

@@ -8,26 +8,33 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hyper::Uri;
 use parking_lot::Mutex;
-use regatta_scenario::condition::{ResponseVariable, Value};
+use regatta_scenario::condition::Value;
 use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{HttpRequests, Load};
 use regatta_text::files;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::inspect::{Inspection, has_value};
-use super::plan::{Draw, Plan, Planned, User};
-use super::template::Values;
+use super::cookies::Jar;
+use super::inspect::{Inspection, Taken};
+use super::inspector::{CHECKS_BEHIND, Inspected, Inspector};
+use super::plan::{Draw, Plan, Planned, Session, User};
+use super::site::Site;
+use super::template::{Values, follow, not_sent};
 use crate::behaviour::{Failure, LoadRequest, Setup};
 use crate::http::{BodyUse, Endpoint, Pool, Reply};
-use crate::load::error::InputError;
+use crate::load::error::{InputError, LoadError};
 use crate::load::pacing::{Clock, Time};
 use crate::load::requests::stopwatch::Stopwatch;
+use crate::load::source::Source;
 
 pub(in crate::load) struct Client {
     pub(in crate::load) plan: Arc<Plan>,
     pool: Pool,
+    site: Site,
+    inspector: Inspector,
     /// Of each request.
     timeout: Duration,
     /// A permit for each connection that may carry a request, if there is a limit.
@@ -35,6 +42,16 @@ pub(in crate::load) struct Client {
     /// Whether a wait for a connection is a hindrance. A limit that the file sets is a part of the load.
     counts_waits: bool,
     hindrances: Arc<Mutex<Hindrances>>,
+}
+
+/// What a login or a sequence carries from one request to the next.
+struct Operation {
+    values: Values,
+    cookies: Jar,
+    /// What the user's login has kept; `None` during that login.
+    session: Option<Value>,
+    /// Where the last request went.
+    previous: Option<Uri>,
 }
 
 /// Why a sequence ends at a request.
@@ -56,20 +73,24 @@ impl Client {
         given: &HttpRequests,
         timeout: Duration,
         plan: Arc<Plan>,
+        from: &Source,
         setup: &Setup,
         hindrances: &Arc<Mutex<Hindrances>>,
-    ) -> Result<Self, InputError> {
+    ) -> Result<Self, LoadError> {
+        let hosts = Vec::from_iter(setup.shared.hosts().iter().filter(|host| given.to.contains(&host.name)));
         let pool = if let Some(url) = &given.url {
             let ca = given.ca.as_ref().map(|path| files::project().join(path));
-            let found = Endpoint::find(url, ca.as_deref(), timeout).await;
-            Pool::of([found.map_err(|why| InputError::Server { name: url.authority.clone(), why })?])
+            let found = Endpoint::find_all(url, ca.as_deref(), timeout).await;
+            Pool::of(found.map_err(|why| InputError::Server { name: url.authority.clone(), why })?)
         } else {
-            let hosts = setup.shared.hosts().iter().filter(|host| given.to.contains(&host.name));
-            Pool::new(hosts.map(|host| host.port(given.port)))
+            Pool::new(hosts.iter().map(|host| host.port(given.port)))
         };
+        let has_thread = given.reads_bodies() && from.virtual_clock.is_none();
         Ok(Self {
             plan,
             pool,
+            site: Site::new(given, &hosts),
+            inspector: Inspector::new(has_thread).map_err(LoadError::Generator)?,
             timeout,
             in_use: connections(load).map(|most| Semaphore::new(most as usize)),
             counts_waits: given.connections.is_none(),
@@ -101,22 +122,26 @@ impl Client {
         watch: &mut Stopwatch<'_>,
     ) -> Result<(), String> {
         let Draw { requests, user, row } = self.plan.draw(drawn.number);
-        let session =
-            if self.plan.login.is_empty() { Value::Null } else { self.session(user, watch).await? };
-        let environment = &self.plan.environment;
-        let mut values = Values { drawn, environment, user: &user.values, row, kept: session.clone() };
-        let is_secret = |text: &str| has_value(environment, text) || has_value(&session, text);
+        let session = if self.plan.login.is_empty() { None } else { Some(self.session(user, watch).await?) };
+        let kept = session.as_ref().map_or(Value::Null, |it| it.kept.clone());
+        let mut operation = Operation {
+            session: Some(kept.clone()),
+            cookies: session.as_ref().map(|it| it.cookies.clone()).unwrap_or_default(),
+            values: Values { row: row.clone(), kept, ..self.values(drawn, user) },
+            previous: None,
+        };
 
-        for request in requests {
-            match self.send(request, &mut values, watch, &is_secret).await {
+        for (index, request) in requests.iter().enumerate() {
+            match self.send(request, &mut operation, index + 1 == requests.len(), watch).await {
                 Ok(()) => {}
                 Err(Stop::WrongBody) => break,
                 Err(stop) => {
                     // The token has expired, or a crash has ended the session. Another operation may have renewed it already.
-                    if matches!(stop, Stop::Status(UNAUTHORIZED))
+                    if matches!(stop, Stop::Status(status) if ASK_FOR_LOGIN.contains(&status))
+                        && let Some(used) = &session
                         && let Ok(mut current) = user.session.try_lock()
                     {
-                        current.take_if(|current| *current == session);
+                        current.take_if(|current| Arc::ptr_eq(current, used));
                     }
                     return Err(stop.kind(request));
                 }
@@ -125,60 +150,106 @@ impl Client {
         Ok(())
     }
 
-    /// What the user's login has kept. It logs the user in if that is still to do.
-    async fn session(&self, user: &User, watch: &mut Stopwatch<'_>) -> Result<Value, String> {
+    /// Waits for the checks that their operations have left behind.
+    pub(in crate::load) async fn finish_checks(&self) {
+        self.inspector.finish().await;
+    }
+
+    /// Logs the user in if that is still to do.
+    async fn session(&self, user: &User, watch: &mut Stopwatch<'_>) -> Result<Arc<Session>, String> {
         let waited = timeout(self.timeout, user.session.lock()).await;
         let mut session = waited.map_err(|_| "timeout in the wait for the user's login".to_owned())?;
-        if let Some(kept) = &*session {
-            return Ok(kept.clone());
+        if let Some(session) = &*session {
+            return Ok(session.clone());
         }
 
-        let mut values = Values {
-            drawn: LoadRequest { number: user.index, key: user.index },
-            environment: &self.plan.environment,
-            user: &user.values,
-            row: &Value::Null,
-            kept: Value::Null,
-        };
+        let values = self.values(LoadRequest { number: user.index, key: user.index }, user);
+        let mut login = Operation { values, cookies: Jar::default(), session: None, previous: None };
         for request in &self.plan.login {
-            self.send(request, &mut values, watch, &|_| true).await.map_err(|stop| stop.kind(request))?;
+            // Logins are rare, so other operations need no room for this future.
+            Box::pin(self.send(request, &mut login, false, watch))
+                .await
+                .map_err(|stop| stop.kind(request))?;
         }
-        Ok(session.insert(values.kept).clone())
+        Ok(session.insert(Arc::new(Session { kept: login.values.kept, cookies: login.cookies })).clone())
     }
 
+    fn values(&self, drawn: LoadRequest, user: &User) -> Values {
+        let environment = self.plan.environment.clone();
+        Values { drawn, environment, user: user.values.clone(), row: Value::Null, kept: Value::Null }
+    }
+
+    /// Sends a request of the file, once for each page. Nothing depends on the response of the last request of an operation.
     async fn send(
         &self,
-        request: &Planned,
-        values: &mut Values<'_>,
+        request: &Arc<Planned>,
+        operation: &mut Operation,
+        is_last: bool,
         watch: &mut Stopwatch<'_>,
-        is_secret: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<(), Stop> {
-        let Planned { given, variables, total, coverage, .. } = request;
-        let reply = match timeout(self.timeout, pin!(self.exchange(request, values))).await {
-            Ok(Ok(reply)) if given.accepts(reply.status) => Ok(reply),
-            Ok(Ok(reply)) => Err(Stop::Status(reply.status)),
-            Ok(Err(Failure::NoEffect(kind) | Failure::Unknown(kind))) => Err(Stop::NoResponse(kind)),
-            Err(_) => Err(Stop::NoResponse("timeout".to_owned())),
-        };
-        if let Some(name) = &given.name {
-            watch.end_request(name, reply.is_ok());
-        }
-        let reply = reply?;
-        total.lock().accepted += 1;
-        if given.expressions().next().is_none() {
-            return Ok(());
-        }
+        let Planned { given, template, .. } = &**request;
+        let is_needed = !is_last || given.next.is_some();
+        let mut target = template.target(&operation.values, &self.site, operation.previous.as_ref());
 
-        let inspection = Inspection::new(variables, &reply, values);
-        inspection.apply(given, coverage, &mut values.kept).map_err(|unmet| {
-            let mut total = total.lock();
-            total.wrong_bodies += 1;
-            total.first_wrong.get_or_insert_with(|| inspection.explain(&unmet, is_secret));
-            Stop::WrongBody
-        })
+        for page in 1.. {
+            let fetched = self.fetch(request, operation, target).await;
+            if let Some(name) = &given.name {
+                watch.end_request(name, fetched.is_ok());
+            }
+            let (sent_to, reply) = fetched?;
+            request.total.lock().accepted += 1;
+            if is_needed {
+                watch.without(|| operation.cookies.store(&self.site, sent_to.path(), &reply.headers));
+            }
+            let sent_to = operation.previous.insert(sent_to);
+            if given.expressions().next().is_none() {
+                break;
+            }
+
+            let inspection =
+                Inspection { reply, values: operation.values.clone(), session: operation.session.clone() };
+            let Taken { kept, next } =
+                match self.inspector.inspect(inspection, request, is_needed, watch).await {
+                    Inspected::Right(taken) => taken,
+                    Inspected::Later => break,
+                    Inspected::Wrong => return Err(Stop::WrongBody),
+                    Inspected::Dropped => return Err(Stop::NoResponse(CHECKS_BEHIND.to_owned())),
+                };
+            operation.values.kept = kept;
+
+            let Some(link) = next else { break };
+            target = if page < PAGES_MAX {
+                follow(&self.site, &sent_to.to_string(), &link)
+            } else {
+                Err(not_sent(&format!("the list has more than {PAGES_MAX} pages")))
+            };
+        }
+        Ok(())
     }
 
-    async fn exchange(&self, request: &Planned, values: &Values<'_>) -> Result<Reply, Failure> {
+    /// A response with an accepted status, and where its request went.
+    async fn fetch(
+        &self,
+        request: &Planned,
+        operation: &Operation,
+        target: Result<Uri, Failure>,
+    ) -> Result<(Uri, Reply), Stop> {
+        let target = target?;
+        let reply = timeout(self.timeout, pin!(self.exchange(request, operation, &target))).await;
+        let reply = reply.map_err(|_| Stop::NoResponse("timeout".to_owned()))??;
+        if request.given.accepts(reply.status) {
+            Ok((target, reply))
+        } else {
+            Err(Stop::Status(reply.status))
+        }
+    }
+
+    async fn exchange(
+        &self,
+        request: &Planned,
+        operation: &Operation,
+        target: &Uri,
+    ) -> Result<Reply, Failure> {
         let _permit = match &self.in_use {
             Some(in_use) => {
                 if self.counts_waits && in_use.available_permits() == 0 {
@@ -190,13 +261,12 @@ impl Client {
             }
             None => None,
         };
-        let reads_body =
-            request.variables.iter().any(|it| matches!(it, ResponseVariable::Body | ResponseVariable::Text));
-        let body_use = if reads_body { BodyUse::Keep } else { BodyUse::Discard };
+        let body_use = if request.reads_body() { BodyUse::Keep } else { BodyUse::Discard };
+        let outgoing = || request.template.fill(&operation.values, target, &operation.cookies);
 
         // It counts first, because the timeout may end this future at any time.
         request.total.lock().sent += 1;
-        let reply = self.pool.exchange(&|| request.template.fill(values), body_use).await;
+        let reply = self.pool.exchange(&outgoing, body_use).await;
         if matches!(reply, Err(Failure::NoEffect(_))) {
             request.total.lock().sent -= 1;
         }
@@ -220,8 +290,18 @@ impl Stop {
     }
 }
 
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        let (Failure::NoEffect(kind) | Failure::Unknown(kind)) = failure;
+        Self::NoResponse(kind)
+    }
+}
+
 /// Of a load that sends at given times. With both ends in one process, that is half of the usual limit on open files.
 const CONNECTIONS_DEFAULT: u64 = 256;
 /// A login is slow on purpose, and a small server, such as that of Python's library, queues only five new connections.
 const LOGINS_AT_ONCE: usize = 4;
-const UNAUTHORIZED: u16 = 401;
+/// An API refuses a user without a session, and a web page redirects to its form.
+const ASK_FOR_LOGIN: [u16; 3] = [401, 302, 303];
+/// Links that lead in a circle must not keep a load from ending.
+const PAGES_MAX: usize = 1_000;

@@ -1,62 +1,147 @@
-//! Reads CSV as spreadsheets write it. The crate `csv` splits the text, but neither finds the separator nor refuses an open quote.
+//! Reads a table as spreadsheets, databases and people write it.
+//!
+//! The crate `csv` cannot serve: it takes a quote after a space for text, and accepts a stray quote, which then swallows rows.
 
-use std::io::Read as _;
-
-use csv::ReaderBuilder;
+use std::borrow::Cow;
 
 use super::rows::RowsError;
 
-pub(super) struct Record {
+/// The lines among which the header is sought.
+const HEADER_WITHIN: usize = 100;
+/// Where numbers have a decimal comma, spreadsheets use a semicolon. Among equals, the last one is chosen.
+const SEPARATORS: [char; 4] = ['|', '\t', ';', ','];
+
+pub(super) struct Record<'a> {
     /// The line on which it begins, from 1.
     pub(super) line: usize,
-    pub(super) fields: Vec<String>,
+    pub(super) fields: Vec<Cow<'a, str>>,
 }
 
-/// The records that have any text. The lines of `text` end with `\n`.
+/// The records of a text that are not blank: a spreadsheet also saves rows that were only formatted.
+#[derive(Clone)]
+pub(super) struct Records<'a> {
+    rest: &'a str,
+    /// The line on which the rest begins.
+    line: usize,
+    separator: char,
+    /// Whether a quote at the start of a field encloses that field.
+    has_quotes: bool,
+    /// Whether spaces around a field are not a part of it.
+    is_padded: bool,
+}
+
+/// The header, and the records below it. The lines of `text` end with `\n`.
 ///
-/// `is_header` says whether the fields of a first line have the names that the caller needs.
-pub(super) fn records(text: &str, is_header: impl Fn(&[String]) -> bool) -> Result<Vec<Record>, RowsError> {
-    let (separator, text) = match text.as_bytes() {
-        // Exports for Excel may name their separator in a first line.
-        [b's', b'e', b'p', b'=', separator, b'\n', ..] => (*separator, &text["sep=;".len()..]),
-        _ => (separator(text, is_header), text),
+/// `lacking` counts the needed names that some fields lack. The header is the first record that lacks fewest.
+pub(super) fn table(
+    text: &str,
+    lacking: impl Fn(&[Cow<'_, str>]) -> usize,
+) -> Result<(Record<'_>, Records<'_>), RowsError> {
+    // Exports for Excel may name their separator in a first line.
+    let (separators, skipped) = match text.as_bytes() {
+        [b's', b'e', b'p', b'=', separator, b'\n', ..] => (vec![char::from(*separator)], 1),
+        _ => (SEPARATORS.to_vec(), 0),
     };
 
-    let mut records: Vec<Record> = split(text, separator).collect();
-    match records.pop() {
-        Some(last) if last.fields != [LAST_LINE.trim()] => Err(RowsError::OpenQuote { line: last.line }),
-        _ => Ok(records),
+    let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(end, _)| end + 1));
+    let readers = (1..=HEADER_WITHIN).zip(starts).skip(skipped).flat_map(|(line, start)| {
+        let rest = &text[start..];
+        separators.iter().map(move |&separator| Records {
+            rest,
+            line,
+            separator,
+            has_quotes: true,
+            is_padded: false,
+        })
+    });
+    let headers = readers.filter_map(|mut records| Some((records.next()?.ok()?, records)));
+    let best = headers.max_by_key(|(header, _)| {
+        (std::cmp::Reverse((lacking(&header.fields), header.line)), header.fields.len())
+    });
+
+    let (header, mut records) = best.ok_or(RowsError::Empty)?;
+    records.is_padded = header.fields.iter().any(|name| name.starts_with(' ') && !name.trim().is_empty());
+    if records.separator == '\t' {
+        records.has_quotes = has_quotes(&records, header.fields.len())?;
+    }
+    Ok((header, records))
+}
+
+/// Spreadsheets quote the fields between tabs, but databases and `cut` do not.
+fn has_quotes(quoted: &Records<'_>, width: usize) -> Result<bool, RowsError> {
+    let mut plain = Records { has_quotes: false, ..quoted.clone() };
+    if !plain.all(|record| record.is_ok_and(|it| it.fields.len() == width)) {
+        return Ok(true);
+    }
+
+    let mut several_lines = None;
+    for record in quoted.clone() {
+        let Ok(Record { line, fields }) = record else { return Ok(false) };
+        several_lines = several_lines.or(fields.iter().any(|field| field.contains('\n')).then_some(line));
+    }
+    several_lines.map_or(Ok(true), |line| Err(RowsError::AmbiguousQuote { line }))
+}
+
+impl<'a> Records<'a> {
+    fn record(&mut self) -> Result<Record<'a>, RowsError> {
+        let mut record = Record { line: self.line, fields: Vec::new() };
+        loop {
+            record.fields.push(self.field(record.line)?);
+            let mut rest = self.rest.chars();
+            let end = rest.next();
+            self.rest = rest.as_str();
+
+            if end != Some(self.separator) {
+                self.line += 1;
+                return Ok(record);
+            }
+        }
+    }
+
+    /// Reads up to a separator or the end of a line. `line` is that of the record.
+    fn field(&mut self, line: usize) -> Result<Cow<'a, str>, RowsError> {
+        let ends = [self.separator, '\n'];
+        let Some(quoted) = self.rest.trim_start_matches(' ').strip_prefix('"').filter(|_| self.has_quotes)
+        else {
+            let (field, rest) = self.rest.split_at(self.rest.find(ends).unwrap_or(self.rest.len()));
+            self.rest = rest;
+            return Ok(if self.is_padded { field.trim_matches(' ') } else { field }.into());
+        };
+
+        // A doubled quote stands for one quote.
+        let mut length = 0;
+        loop {
+            length += quoted[length..].find('"').ok_or(RowsError::OpenQuote { line })?;
+            if !quoted[length + 1..].starts_with('"') {
+                break;
+            }
+            length += 2;
+        }
+
+        let field = &quoted[..length];
+        self.rest = quoted[length + 1..].trim_start_matches(' ');
+        self.line += field.matches('\n').count();
+        if !self.rest.is_empty() && !self.rest.starts_with(ends) {
+            return Err(RowsError::StrayQuote { line });
+        }
+        Ok(if field.contains('"') { field.replace("\"\"", "\"").into() } else { field.into() })
     }
 }
 
-/// The separator that gives the needed names, or else the most names. Where numbers have a decimal comma, spreadsheets use a
-/// semicolon, and do not quote a name with commas.
-fn separator(text: &str, is_header: impl Fn(&[String]) -> bool) -> u8 {
-    let rank = |separator: &u8| {
-        split(text, *separator).next().map(|header| (is_header(&header.fields), header.fields.len()))
-    };
-    // Among equals, the last one wins.
-    [b'\t', b';', b','].into_iter().max_by_key(rank).expect("there are three")
-}
+impl<'a> Iterator for Records<'a> {
+    type Item = Result<Record<'a>, RowsError>;
 
-/// The records of `text` and of [`LAST_LINE`], except blank records: a spreadsheet also saves rows that were only formatted.
-fn split(text: &str, separator: u8) -> impl Iterator<Item = Record> {
-    let input = text.as_bytes().chain(LAST_LINE.as_bytes());
-    let reader =
-        ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(input);
-
-    let records = reader.into_records().map(move |record| {
-        let record = record.expect("the input is text in memory, and a record may have any length");
-        let start = record.position().expect("a record that was read has a position");
-        // The position is before the empty lines that the reader has skipped.
-        let empty_lines = text.bytes().skip(start.byte() as usize).take_while(|byte| *byte == b'\n').count();
-        Record {
-            line: start.line() as usize + empty_lines,
-            fields: record.iter().map(str::to_owned).collect(),
+    fn next(&mut self) -> Option<Self::Item> {
+        while !self.rest.is_empty() {
+            match self.record() {
+                Ok(record) if record.fields.iter().all(|field| field.trim().is_empty()) => {}
+                Ok(record) => return Some(Ok(record)),
+                Err(error) => {
+                    self.rest = "";
+                    return Some(Err(error));
+                }
+            }
         }
-    });
-    records.filter(|record| record.fields.iter().any(|field| !field.trim().is_empty()))
+        None
+    }
 }
-
-/// Follows the text. It becomes a record of its own, unless a quote is still open.
-const LAST_LINE: &str = "\n.";

@@ -3,29 +3,30 @@
 //! The sequence, the user and the row of an operation follow from its number, so they do not depend on any timing.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use regatta_scenario::Words;
 use regatta_scenario::condition::value::{self, Value};
-use regatta_scenario::condition::{CheckCoverage, Condition, ResponseVariable};
+use regatta_scenario::condition::{CheckCoverage, Needs, ResponseVariable};
 use regatta_scenario::document::RequestTimes;
 use regatta_scenario::model::{HttpRequest, HttpRequests, Users, ValueSource};
 use regatta_scenario::random::Random;
 use regatta_text::{files, name_text};
 
-use super::rows::RowsError;
-use super::template::Template;
+use super::cookies::Jar;
+use super::rows::Columns;
+use super::template::{self, Template};
 use super::totals::{RequestTotal, RequestTotals};
-use super::{inspect, rows};
+use super::{inspect, json, rows};
 use crate::load::error::InputError;
 
 pub(in crate::load) struct Plan {
-    pub(super) login: Vec<Planned>,
+    pub(super) login: Vec<Arc<Planned>>,
     /// The times of the logins before the load, which belong to no trial.
     pub(in crate::load) login_times: Mutex<RequestTimes>,
     pub(super) users: Vec<User>,
     pub(super) environment: Value,
-    sequences: Vec<Vec<Planned>>,
+    sequences: Vec<Vec<Arc<Planned>>>,
     /// For each sequence, the sum of the weights up to and including its own.
     weights_up_to: Vec<u64>,
     rows: Vec<Value>,
@@ -37,6 +38,7 @@ pub(super) struct Planned {
     pub(super) given: HttpRequest,
     pub(super) template: Template,
     pub(super) variables: Vec<ResponseVariable>,
+    pub(super) of_body: Needs,
     pub(super) total: Mutex<RequestTotal>,
     pub(super) coverage: Mutex<CheckCoverage>,
 }
@@ -44,13 +46,19 @@ pub(super) struct Planned {
 pub(super) struct User {
     pub(super) index: u64,
     pub(super) values: Value,
-    /// What the login has kept, once it has succeeded. The lock is held during a login, so the user's other operations wait.
-    pub(super) session: tokio::sync::Mutex<Option<Value>>,
+    /// `None` until a login has succeeded. The lock is held during a login, so the user's other operations wait.
+    pub(super) session: tokio::sync::Mutex<Option<Arc<Session>>>,
+}
+
+/// What a login leaves for the user's operations.
+pub(super) struct Session {
+    pub(super) kept: Value,
+    pub(super) cookies: Jar,
 }
 
 /// What an operation sends.
 pub(super) struct Draw<'a> {
-    pub(super) requests: &'a [Planned],
+    pub(super) requests: &'a [Arc<Planned>],
     pub(super) user: &'a User,
     pub(super) row: &'a Value,
 }
@@ -59,15 +67,14 @@ impl Plan {
     /// Reads the environment and the files. Afterwards, each placeholder has a value.
     pub(in crate::load) fn new(id: &str, given: &HttpRequests) -> Result<Self, InputError> {
         let variable = |name| match std::env::var(name) {
-            Ok(text) => Ok((name, value::text(&text))),
+            Ok(text) => Ok((name, json::untyped(&text))),
             Err(_) => Err(InputError::Variable(str::to_owned(name))),
         };
         let variables: Vec<_> =
             given.names_in(ValueSource::Environment).into_iter().map(variable).collect::<Result<_, _>>()?;
 
         let read = |path: &Path, source| {
-            let rows = rows::read(&files::project().join(path), &given.names_in(source));
-            let rows = rows.and_then(|rows| check_columns(given, source, &rows).map(|()| rows));
+            let rows = rows::read(&files::project().join(path), &columns(given, source));
             rows.map_err(|why| InputError::File { path: name_text(path), why })
         };
         let users = match &given.users {
@@ -141,28 +148,27 @@ impl Plan {
 }
 
 impl Planned {
-    fn new(given: &HttpRequest) -> Self {
-        Self {
+    fn new(given: &HttpRequest) -> Arc<Self> {
+        Arc::new(Self {
             given: given.clone(),
             template: Template::new(given),
             coverage: Mutex::default(),
             variables: inspect::variables(given),
+            of_body: Needs::of(ResponseVariable::Body.name(), given.expressions()),
             total: Mutex::default(),
-        }
+        })
+    }
+
+    pub(super) fn reads_body(&self) -> bool {
+        self.variables.iter().any(|it| matches!(it, ResponseVariable::Body | ResponseVariable::Text))
     }
 }
 
-/// A misspelt column in an expression would pass for a wrong body. Some rows may lack it, because `has` can ask for it.
-fn check_columns(given: &HttpRequests, source: ValueSource, rows: &[Value]) -> Result<(), RowsError> {
-    for chain in given.requests().flat_map(HttpRequest::expressions).flat_map(Condition::reads) {
-        // A name that is computed is empty.
-        if let [variable, column, ..] = &chain[..]
-            && ValueSource::from_name(variable) == Some(source)
-            && !column.is_empty()
-            && rows.iter().all(|row| row.get(column).is_none())
-        {
-            return Err(RowsError::NoColumn(column.clone()));
-        }
+fn columns(given: &HttpRequests, source: ValueSource) -> Columns<'_> {
+    let segments = given.requests().flat_map(|request| template::segments(&request.path));
+    Columns {
+        sent: given.names_in(source),
+        segments: segments.filter_map(|piece| piece.name_in(source)).collect(),
+        read: Needs::of(source.name(), given.requests().flat_map(HttpRequest::expressions)),
     }
-    Ok(())
 }

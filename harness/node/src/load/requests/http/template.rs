@@ -6,28 +6,34 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::header::{CONTENT_TYPE, COOKIE, HeaderName, HeaderValue};
 use hyper::{Method, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use regatta_scenario::condition::Value;
 use regatta_scenario::model::{HttpRequest, RequestPiece, ValueSource};
+use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 
+use super::cookies::Jar;
 use super::json;
+use super::site::Site;
 use crate::behaviour::{Failure, LoadRequest};
-use crate::http::{Outgoing, encode_path};
+use crate::http::{Outgoing, encode_path, set_length};
 
 /// What the requests of one operation can use. Each value is a map, or null if there is no such source.
-pub(super) struct Values<'a> {
+#[derive(Clone)]
+pub(super) struct Values {
     pub(super) drawn: LoadRequest,
-    pub(super) environment: &'a Value,
-    pub(super) user: &'a Value,
-    pub(super) row: &'a Value,
+    pub(super) environment: Value,
+    pub(super) user: Value,
+    pub(super) row: Value,
     pub(super) kept: Value,
 }
 
 pub(super) struct Template {
     method: Method,
+    /// The link with which the path begins, if it does.
+    link: Option<(ValueSource, String)>,
     path: Part<Uri>,
     headers: Vec<(HeaderName, Part<HeaderValue>)>,
     body: Part<Bytes>,
@@ -35,14 +41,20 @@ pub(super) struct Template {
 
 enum Part<T> {
     Fixed(T),
-    Filled { pieces: Vec<RequestPiece>, place: Place, parse: fn(String) -> Option<T> },
+    Filled { pieces: Vec<(RequestPiece, Place)>, parse: fn(String) -> Option<T> },
 }
 
+/// Where a value stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    Path,
-    Form,
+    /// It is a whole segment of a path.
+    Segment,
+    /// Elsewhere in a path, or in a form.
+    Encoded,
     Json,
+    JsonString,
+    /// It is the whole of a JSON body.
+    JsonBody,
     /// A header, or a body of another type.
     Plain,
 }
@@ -51,7 +63,10 @@ impl Template {
     pub(super) fn new(request: &HttpRequest) -> Self {
         let header = |(name, value): &(String, Vec<RequestPiece>)| {
             let name: HeaderName = name.parse().expect("the reader of files has checked the name");
-            (name, Part::new(value, Place::Plain, |text| HeaderValue::try_from(text.into_bytes()).ok()))
+            (
+                name,
+                Part::new(all_in(Place::Plain, value), |text| HeaderValue::try_from(text.into_bytes()).ok()),
+            )
         };
         let mut headers: Vec<_> = request.headers.iter().map(header).collect();
         if !request.body.is_empty() && headers.iter().all(|(name, _)| name != CONTENT_TYPE) {
@@ -62,105 +77,189 @@ impl Template {
             Some((_, Part::Fixed(value))) => value.to_str().unwrap_or_default().to_ascii_lowercase(),
             _ => String::new(),
         };
-        let types = [("json", Place::Json), ("x-www-form-urlencoded", Place::Form)];
-        let place = types
-            .iter()
-            .find(|(word, _)| content_type.contains(word))
-            .map_or(Place::Plain, |(_, place)| *place);
+        let body = match &content_type {
+            it if it.contains("json") => in_json(&request.body),
+            it if it.contains("x-www-form-urlencoded") => all_in(Place::Encoded, &request.body),
+            _ => all_in(Place::Plain, &request.body),
+        };
+        let link = match request.path.first() {
+            Some(RequestPiece::Value(source, name)) => Some((*source, name.clone())),
+            _ => None,
+        };
         Self {
             method: request.method.parse().expect("the reader of files has checked the method"),
-            path: Part::new(&request.path, Place::Path, |text| text.try_into().ok()),
+            link,
+            path: Part::new(in_path(&request.path), |text| text.try_into().ok()),
             headers,
-            body: Part::new(&request.body, place, |text| Some(text.into())),
+            body: Part::new(body, |text| Some(text.into())),
         }
     }
 
-    pub(super) fn fill(&self, values: &Values<'_>) -> Result<Outgoing, Failure> {
-        let body = self.body.fill(values)?;
-        // hyper would leave out a length of 0, without which some servers refuse a POST.
-        let length = if body.is_empty() { HeaderValue::from_static("0") } else { body.len().into() };
+    /// Where the request goes. A kept link counts from the `previous` request, as it would in a browser.
+    pub(super) fn target(
+        &self,
+        values: &Values,
+        site: &Site,
+        previous: Option<&Uri>,
+    ) -> Result<Uri, Failure> {
+        let (Some((source, name)), Part::Filled { pieces, .. }) = (&self.link, &self.path) else {
+            return self.path.fill(values)?.ok_or_else(|| not_sent(BAD_PATH));
+        };
 
+        let link = fill(pieces, values)?;
+        match previous.filter(|_| *source == ValueSource::Kept) {
+            _ if !is_segment(values.get(*source, name)) => Err(not_sent(&format!("`{name}` is empty"))),
+            Some(previous) => follow(site, &previous.to_string(), &link),
+            // The URL of the load stands before the paths of a table too.
+            None if *source != ValueSource::Kept && link.starts_with('/') => {
+                follow(site, "/", &format!("{}{link}", site.base_path))
+            }
+            None => follow(site, &format!("{}/", site.base_path), &link),
+        }
+    }
+
+    pub(super) fn fill(&self, values: &Values, target: &Uri, cookies: &Jar) -> Result<Outgoing, Failure> {
+        let body = self.body.fill(values)?.expect("any text is a body");
         let mut request = Outgoing::new(Full::new(body));
         *request.method_mut() = self.method.clone();
-        *request.uri_mut() = self.path.fill(values)?;
+        *request.uri_mut() = target.clone();
+        set_length(&mut request);
+
+        let headers = request.headers_mut();
         for (name, value) in &self.headers {
-            request.headers_mut().append(name, value.fill(values)?);
+            let has_line_break = || not_sent(&format!("`{}` has a line break", value.names().join("` or `")));
+            headers.append(name, value.fill(values)?.ok_or_else(has_line_break)?);
         }
-        request.headers_mut().insert(CONTENT_LENGTH, length);
+        if let Some(cookies) = cookies.header(target.path()) {
+            headers.entry(COOKIE).or_insert(cookies);
+        }
         Ok(request)
     }
 }
 
-impl<T: Clone> Part<T> {
-    fn new(pieces: &[RequestPiece], place: Place, parse: fn(String) -> Option<T>) -> Self {
-        let encoded = pieces.iter().map(|piece| match piece {
-            RequestPiece::Text(text) if place == Place::Path => RequestPiece::Text(encode_path(text)),
-            other => other.clone(),
-        });
-        let pieces: Vec<_> = encoded.collect();
+/// Where a link leads from the path `from`.
+pub(super) fn follow(site: &Site, from: &str, link: &str) -> Result<Uri, Failure> {
+    let path = site.resolve(from, link).ok_or_else(|| not_sent("its link leads to another server"))?;
+    path.try_into().map_err(|_| not_sent(BAD_PATH))
+}
 
+/// The placeholders that are a whole segment of a path, or its link.
+pub(super) fn segments(path: &[RequestPiece]) -> impl Iterator<Item = &RequestPiece> {
+    let text = |at: usize| match path.get(at) {
+        Some(RequestPiece::Text(text)) => &**text,
+        _ => "",
+    };
+    let before_query = (0..path.len()).take_while(move |at| !text(*at).contains('?'));
+    let are_whole = before_query.filter(move |&at| {
+        at == 0
+            || text(at - 1).ends_with('/') && (at + 1 == path.len() || text(at + 1).starts_with(['/', '?']))
+    });
+    are_whole.map(|at| &path[at]).filter(|piece| matches!(piece, RequestPiece::Value(..)))
+}
+
+/// Any other value would lead to another path, also if it were percent-encoded (RFC 3986, section 6.2.2).
+pub(super) fn is_segment(value: &Value) -> bool {
+    *value != Value::Null && !matches!(&*text_of(value), "" | "." | "..")
+}
+
+fn all_in(place: Place, pieces: &[RequestPiece]) -> Vec<(RequestPiece, Place)> {
+    pieces.iter().map(|piece| (piece.clone(), place)).collect()
+}
+
+fn in_path(path: &[RequestPiece]) -> Vec<(RequestPiece, Place)> {
+    let placed = path.iter().enumerate().map(|(at, piece)| match piece {
+        RequestPiece::Text(text) => (RequestPiece::Text(encode_path(text)), Place::Plain),
+        _ if at == 0 => (piece.clone(), Place::Plain),
+        _ if segments(path).any(|segment| std::ptr::eq(segment, piece)) => (piece.clone(), Place::Segment),
+        _ => (piece.clone(), Place::Encoded),
+    });
+    placed.collect()
+}
+
+fn in_json(body: &[RequestPiece]) -> Vec<(RequestPiece, Place)> {
+    let outside = if body.len() == 1 { Place::JsonBody } else { Place::Json };
+    let placed = body.iter().scan(false, |is_quoted, piece| {
+        *is_quoted ^= matches!(piece, RequestPiece::Text(text) if has_odd_quotes(text));
+        Some((piece.clone(), if *is_quoted { Place::JsonString } else { outside }))
+    });
+    placed.collect()
+}
+
+impl<T: Clone> Part<T> {
+    fn new(pieces: Vec<(RequestPiece, Place)>, parse: fn(String) -> Option<T>) -> Self {
         let fixed = match &pieces[..] {
             [] => parse(String::new()),
-            [RequestPiece::Text(text)] => parse(text.clone()),
+            [(RequestPiece::Text(text), _)] => parse(text.clone()),
             _ => None,
         };
-        fixed.map_or(Self::Filled { pieces, place, parse }, Self::Fixed)
+        fixed.map_or(Self::Filled { pieces, parse }, Self::Fixed)
     }
 
-    fn fill(&self, values: &Values<'_>) -> Result<T, Failure> {
+    /// The names of its values.
+    fn names(&self) -> Vec<&str> {
+        let pieces = if let Self::Filled { pieces, .. } = self { &pieces[..] } else { &[] };
+        let names = pieces.iter().filter_map(|(piece, _)| match piece {
+            RequestPiece::Value(_, name) => Some(name.as_str()),
+            _ => None,
+        });
+        names.collect()
+    }
+
+    /// `None` if HTTP does not allow the result.
+    fn fill(&self, values: &Values) -> Result<Option<T>, Failure> {
         match self {
-            Self::Fixed(fixed) => Ok(fixed.clone()),
-            Self::Filled { pieces, place, parse } => {
-                parse(place.fill(pieces, values)).ok_or_else(|| refusal(pieces, *place))
+            Self::Fixed(fixed) => Ok(Some(fixed.clone())),
+            Self::Filled { pieces, parse } => fill(pieces, values).map(parse),
+        }
+    }
+}
+
+fn fill(pieces: &[(RequestPiece, Place)], values: &Values) -> Result<String, Failure> {
+    let mut text = String::new();
+    for (piece, place) in pieces {
+        match piece {
+            RequestPiece::Text(plain) => text += plain,
+            RequestPiece::Key => text += &values.drawn.key.to_string(),
+            RequestPiece::Number => text += &values.drawn.number.to_string(),
+            RequestPiece::Value(source, name) => {
+                let value = values.get(*source, name);
+                if *place == Place::Segment && !is_segment(value) {
+                    return Err(not_sent(&format!("`{name}` is empty or only dots")));
+                }
+                text += &place.escape(value);
             }
         }
     }
+    Ok(text)
 }
 
 impl Place {
-    fn fill(self, pieces: &[RequestPiece], values: &Values<'_>) -> String {
-        let mut text = String::new();
-        let mut is_quoted = false;
-        for piece in pieces {
-            match piece {
-                RequestPiece::Text(plain) => {
-                    is_quoted ^= self == Self::Json && has_odd_quotes(plain);
-                    text += plain;
-                }
-                RequestPiece::Key => text += &values.drawn.key.to_string(),
-                RequestPiece::Number => text += &values.drawn.number.to_string(),
-                RequestPiece::Value(source, name) => {
-                    text += &self.escape(values.get(*source, name), is_quoted);
-                }
-            }
-        }
-        text
-    }
-
-    fn escape(self, value: &Value, is_quoted: bool) -> Cow<'_, str> {
+    fn escape(self, value: &Value) -> Cow<'_, str> {
         let text = text_of(value);
         match self {
             Self::Plain => text,
-            // As a segment, `..` would lead to another path.
-            Self::Path if matches!(&*text, "." | "..") => text.replace('.', "%2E").into(),
-            Self::Path | Self::Form => utf8_percent_encode(&text, ENCODED_IN_VALUE).to_string().into(),
-            Self::Json if is_quoted => {
+            Self::Segment | Self::Encoded => utf8_percent_encode(&text, ENCODED_IN_VALUE).to_string().into(),
+            Self::JsonString => {
                 let quoted = Json::from(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned().into()
             }
-            // CSV and the environment have only texts, also for numbers.
-            Self::Json if matches!(serde_json::from_str(&text), Ok(Json::Number(_) | Json::Bool(_))) => text,
-            Self::Json => json::write(value).into(),
+            // A cell may hold a whole document.
+            Self::JsonBody
+                if text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(&text).is_ok() =>
+            {
+                text
+            }
+            Self::Json | Self::JsonBody => json::write(value).into(),
         }
     }
 }
 
-impl Values<'_> {
+impl Values {
     fn get(&self, source: ValueSource, name: &str) -> &Value {
         let all = match source {
-            ValueSource::Environment => self.environment,
-            ValueSource::User => self.user,
-            ValueSource::Row => self.row,
+            ValueSource::Environment => &self.environment,
+            ValueSource::User => &self.user,
+            ValueSource::Row => &self.row,
             ValueSource::Kept => &self.kept,
         };
         all.get(name).expect("each placeholder was checked before the load began")
@@ -186,19 +285,10 @@ fn has_odd_quotes(json: &str) -> bool {
     is_odd
 }
 
-fn refusal(pieces: &[RequestPiece], place: Place) -> Failure {
-    if place == Place::Path {
-        return Failure::NoEffect(
-            "the request is not sent, because its path is too long or not allowed".to_owned(),
-        );
-    }
-    let names = pieces.iter().filter_map(|piece| match piece {
-        RequestPiece::Value(_, name) => Some(name.as_str()),
-        _ => None,
-    });
-    let names = Vec::from_iter(names).join("`, `");
-    Failure::NoEffect(format!("the request is not sent with the value of `{names}`; look for a line break"))
+pub(super) fn not_sent(why: &str) -> Failure {
+    Failure::NoEffect(format!("not sent, because {why}"))
 }
 
+const BAD_PATH: &str = "its path is too long or not allowed";
 /// All but the unreserved characters of RFC 3986, section 2.3.
 const ENCODED_IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

@@ -20,6 +20,9 @@ pub struct RequestTotal {
     pub first_wrong: Option<WrongBody>,
     /// Why the `check` has tested nothing in any accepted response, if that is so.
     pub vacuity: Option<String>,
+    /// The responses in which `next` has found a link.
+    #[serde(default)]
+    pub links_followed: u64,
 }
 
 /// Why a body is wrong.
@@ -33,8 +36,14 @@ pub struct WrongBody {
 
 impl RequestTotal {
     /// The bounds that hold for a node which has ended with its counts. An `integer` of SQL can take the upper bound.
-    pub const UNKNOWN: Self =
-        Self { sent: i32::MAX as u64, accepted: 0, wrong_bodies: 0, first_wrong: None, vacuity: None };
+    pub const UNKNOWN: Self = Self {
+        sent: i32::MAX as u64,
+        accepted: 0,
+        wrong_bodies: 0,
+        first_wrong: None,
+        vacuity: None,
+        links_followed: 0,
+    };
 
     /// Adds the total of another node, or of another request with this name.
     pub fn add(&mut self, other: Self) {
@@ -45,6 +54,7 @@ impl RequestTotal {
         self.sent = (self.sent + other.sent).min(Self::UNKNOWN.sent);
         self.accepted += other.accepted;
         self.wrong_bodies += other.wrong_bodies;
+        self.links_followed += other.links_followed;
         self.first_wrong = self.first_wrong.take().or(other.first_wrong);
     }
 

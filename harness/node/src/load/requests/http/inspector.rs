@@ -1,0 +1,110 @@
+//! Keeps the inspection of responses out of the response times.
+//!
+//! The caller's stopwatch stands meanwhile. That is not enough for a large body: on the executor, it would delay the other requests.
+//! So a thread of its own inspects it, and the operation waits for that only if it needs the result.
+
+use std::sync::{Arc, mpsc};
+use std::{io, thread};
+
+use regatta_os::allocation::uncounted;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use super::body;
+use super::inspect::{Inspection, Taken};
+use super::plan::Planned;
+use crate::http::BODY_BYTES_MAX;
+use crate::load::requests::stopwatch::Stopwatch;
+
+/// Why an open load has given an operation up.
+pub(in crate::load) const CHECKS_BEHIND: &str =
+    "the checks of the bodies cannot keep up; lower the rate, or check less of a body";
+/// A smaller body is inspected sooner than the thread would wake.
+const SMALL_BYTES_MAX: usize = 8 << 10;
+/// The bodies that wait for the thread. Any single body fits.
+const WAITING_BYTES_MAX: u32 = BODY_BYTES_MAX as u32;
+
+pub(super) struct Inspector {
+    /// `None` in a simulation, where work takes no time.
+    to_thread: Option<mpsc::Sender<Job>>,
+    /// A permit for each byte that may still wait.
+    room: Arc<Semaphore>,
+}
+
+struct Job {
+    inspection: Inspection,
+    request: Arc<Planned>,
+    done: oneshot::Sender<Option<Taken>>,
+    _room: OwnedSemaphorePermit,
+}
+
+/// What has become of an inspection.
+pub(super) enum Inspected {
+    Right(Taken),
+    Wrong,
+    /// It goes on without its operation.
+    Later,
+    /// It had no room.
+    Dropped,
+}
+
+impl Inspector {
+    pub(super) fn new(has_thread: bool) -> io::Result<Self> {
+        let start = || {
+            let (to_thread, jobs) = mpsc::channel::<Job>();
+            let work = move || {
+                for job in jobs {
+                    // The operation need not wait for the result.
+                    let _ = job.done.send(job.inspection.judge(&job.request));
+                }
+            };
+            thread::Builder::new().name("inspector".to_owned()).spawn(|| uncounted(work)).map(|_| to_thread)
+        };
+        let room = Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize));
+        Ok(Self { to_thread: has_thread.then(start).transpose()?, room })
+    }
+
+    pub(super) async fn inspect(
+        &self,
+        inspection: Inspection,
+        request: &Arc<Planned>,
+        is_awaited: bool,
+        watch: &mut Stopwatch<'_>,
+    ) -> Inspected {
+        let reply = &inspection.reply;
+        let is_large =
+            request.reads_body() && (reply.body.len() > SMALL_BYTES_MAX || body::is_packed(&reply.headers));
+        let Some(to_thread) = self.to_thread.as_ref().filter(|_| is_large) else {
+            return watch.without(move || inspection.judge(request)).into();
+        };
+
+        let bytes = reply.body.len().max(SMALL_BYTES_MAX) as u32;
+        let room = match self.room.clone().try_acquire_many_owned(bytes) {
+            Ok(room) => room,
+            // Further operations would begin, and their bodies would pile up.
+            Err(_) if watch.is_scheduled => return Inspected::Dropped,
+            Err(_) => {
+                watch.wait(self.room.clone().acquire_many_owned(bytes)).await.expect("it is never closed")
+            }
+        };
+
+        let (done, result) = oneshot::channel();
+        let job = Job { inspection, request: request.clone(), done, _room: room };
+        watch.without(|| to_thread.send(job).expect("the thread lives as long as its sender"));
+        if is_awaited {
+            watch.wait(result).await.expect("an inspection does not panic").into()
+        } else {
+            Inspected::Later
+        }
+    }
+
+    /// Waits until every response so far is inspected.
+    pub(super) async fn finish(&self) {
+        drop(self.room.acquire_many(WAITING_BYTES_MAX).await);
+    }
+}
+
+impl From<Option<Taken>> for Inspected {
+    fn from(taken: Option<Taken>) -> Self {
+        taken.map_or(Self::Wrong, Self::Right)
+    }
+}

@@ -13,6 +13,8 @@ const ONE_PEER: usize = 96;
 const MORE_PEERS: usize = 128;
 /// While what arrives is not answered.
 const UNANSWERED: usize = 512;
+/// The halves of a smaller burst would cost more in datagrams than they gain.
+const HALVED_MIN: usize = 40;
 
 /// Chooses the size of the next turn by what became of the last one.
 #[derive(Debug, Default)]
@@ -39,12 +41,26 @@ impl DeliveryBudget {
     }
 }
 
+/// The polls after which a turn sends the answers so far, if it should not wait for all.
+///
+/// A burst that fits into one turn would go back and forth as a whole, and each node would wait while the other works. Its halves keep
+/// both busy.
+pub(super) fn first_half(arrived: &Arrived, peers: usize) -> Option<u32> {
+    (peers <= 1 && (HALVED_MIN..ONE_PEER).contains(&arrived.signals)).then_some(arrived.signals as u32 / 2)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn delivered(queued: usize) -> Arrived {
         Arrived { any: true, signals: 1, more: false, queued, others_run: false }
+    }
+
+    #[test]
+    fn a_burst_from_the_only_peer_is_halved_once() {
+        let half = |signals, peers| first_half(&Arrived { signals, ..delivered(0) }, peers);
+        assert_eq!([half(64, 1), half(32, 1), half(64, 2), half(ONE_PEER, 1)], [Some(32), None, None, None]);
     }
 
     #[test]

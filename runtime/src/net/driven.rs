@@ -58,7 +58,9 @@ pub(crate) trait Driven: Send + Sync + 'static {
     ///
     /// Until the next [`prepare`](Self::prepare), which takes whatever is queued, queueing does not wake the
     /// loop.
-    fn run_woken<T>(&self, deliver: impl FnOnce() -> T) -> (T, bool);
+    ///
+    /// `deliver` may also return a number of polls. If processes are left after so many, `midway` is called before they run.
+    fn run_woken<T>(&self, deliver: impl FnOnce() -> (T, Option<u32>), midway: impl FnOnce()) -> (T, bool);
 
     /// Until the next [`prepare`](Self::prepare), queueing does not wake the loop: the caller keeps looking.
     fn stay_awake(&self);

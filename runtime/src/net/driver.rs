@@ -275,8 +275,8 @@ mod tests {
 
         fn run_deferred(&self) {}
 
-        fn run_woken<T>(&self, deliver: impl FnOnce() -> T) -> (T, bool) {
-            (deliver(), false)
+        fn run_woken<T>(&self, deliver: impl FnOnce() -> (T, Option<u32>), _: impl FnOnce()) -> (T, bool) {
+            (deliver().0, false)
         }
 
         fn stay_awake(&self) {}

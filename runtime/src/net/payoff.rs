@@ -16,8 +16,10 @@ pub(super) struct Payoff {
     last: Option<Instant>,
     /// The last look since then.
     looked: Option<Instant>,
-    /// The messages of the streak or of the attempt.
+    /// The length of the streak or of the attempt in messages, of which a turn counts at most [`COUNTED_MAX`].
     messages: u32,
+    /// All messages of the streak.
+    delivered: u32,
     /// How long the streak has lasted.
     streak: Duration,
     /// `None` while the loop sleeps between messages.
@@ -33,8 +35,9 @@ pub(super) struct Payoff {
 struct Attempt {
     /// The mean gap that messages must keep to.
     pace: Duration,
-    /// How far they are behind that pace.
+    /// How far they are behind that pace, and how far they may be.
     lag: Duration,
+    lag_max: Duration,
 }
 
 impl Payoff {
@@ -47,17 +50,18 @@ impl Payoff {
         let Some(last) = self.last.replace(now) else { return };
         let gap = now.saturating_duration_since(last);
         let Ok(messages @ ..=BATCH_MAX) = u32::try_from(messages) else { return self.start_over() };
-        self.messages += messages;
+        self.messages += messages.min(COUNTED_MAX);
 
-        if let Some(Attempt { pace, lag }) = &mut self.attempt {
+        if let Some(Attempt { pace, lag, lag_max }) = &mut self.attempt {
             *lag = (*lag + gap).saturating_sub(*pace * messages);
-            if *lag > *pace * LAG_MESSAGES || self.messages >= ATTEMPT_MESSAGES {
+            if lag > lag_max || self.messages >= ATTEMPT_MESSAGES {
                 self.start_over();
             }
         } else if gap > GAP_MAX {
             self.start_over();
         } else {
             self.streak += gap;
+            self.delivered += messages;
             if self.messages >= STREAK_MESSAGES {
                 self.end_streak(may_spin);
             }
@@ -77,13 +81,14 @@ impl Payoff {
     }
 
     fn end_streak(&mut self, may_spin: impl FnOnce() -> bool) {
-        let pace = self.streak / self.messages * PACE_PERCENT / 100;
+        let pace = self.streak / self.delivered * PACE_PERCENT / 100;
+        let lag_max = self.streak / self.messages * PACE_PERCENT / 100 * LAG_MESSAGES;
         self.start_over();
 
         if self.pause > 0 {
             self.pause -= 1;
         } else if may_spin() {
-            self.attempt = Some(Attempt { pace, lag: Duration::ZERO });
+            self.attempt = Some(Attempt { pace, lag: Duration::ZERO, lag_max });
         } else {
             self.pause = PAUSE_MAX;
         }
@@ -99,6 +104,7 @@ impl Payoff {
             self.pause = self.backoff;
         }
         self.messages = 0;
+        self.delivered = 0;
         self.streak = Duration::ZERO;
     }
 }
@@ -107,8 +113,10 @@ impl Payoff {
 const GAP_MAX: Duration = Duration::from_micros(300);
 /// Messages in a streak: enough for a steady mean, and far more than one request to a service causes.
 const STREAK_MESSAGES: u32 = 64;
-/// More messages than this in one turn end a streak or an attempt. They already share a wake-up.
-const BATCH_MAX: u32 = 4;
+/// More messages than this in one turn end a streak or an attempt. A wake-up is a small part of their time.
+const BATCH_MAX: u32 = 64;
+/// A few turns give no steady mean, however many messages they have. So the lengths here count at most so many of each turn.
+const COUNTED_MAX: u32 = 4;
 /// Spinning must shorten the gaps to this part. A node has to reach that alone, while its peer may still sleep.
 const PACE_PERCENT: u32 = 90;
 /// The lag that ends an attempt, in messages: more than an interrupt takes, and less than another thread's time slice.
@@ -194,8 +202,25 @@ mod tests {
     }
 
     #[test]
-    fn it_never_spins_under_a_quota_or_for_batches() {
+    fn it_spins_for_batches_only_if_their_messages_get_faster() {
+        assert!(Node { batch: 32, ..Node::new() }.spun(100_000, round_trips) > 0.99);
+
+        // On a schedule, a loop that spins finds smaller batches more often.
+        let mut node = Node::new();
+        let mut spun = 0;
+        for _ in 0..100_000 {
+            let spins = node.payoff.goes_on(node.now);
+            let batch = if spins { 8 } else { 32 };
+            spun += batch * u32::from(spins);
+            node.now += Duration::from_micros(3) * batch;
+            node.payoff.delivered(node.now, batch as usize, || true);
+        }
+        assert!(spun < 100_000 * 32 / 20, "{spun}");
+    }
+
+    #[test]
+    fn it_never_spins_under_a_quota_or_for_large_batches() {
         assert_eq!(Node { has_quota: true, ..Node::new() }.spun(100_000, round_trips), 0.0);
-        assert_eq!(Node { batch: 5, ..Node::new() }.spun(100_000, round_trips), 0.0);
+        assert_eq!(Node { batch: 65, ..Node::new() }.spun(100_000, round_trips), 0.0);
     }
 }

@@ -13,6 +13,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use regatta_proto::route::{Route, StreamEvent};
 
+use super::budget::first_half;
 use super::driven::Driven;
 use super::socket::{Received, Socket, Transmit};
 
@@ -94,9 +95,23 @@ impl<D: Driven, S: Socket> LoopState<D, S> {
             driven.run_deferred();
             arrived.transpose()
         };
+        let send_early = || {
+            driven.prepare(now);
+            // The send at the end of the turn finds what this one leaves.
+            let _sent = io.lock().as_mut().map(|io| io.send(driven, now, None));
+            driven.run_deferred();
+        };
         // The processes run before the send below, so that their answers leave with it.
-        let (arrived, others_run) =
-            if runs_processes { driven.run_woken(receive) } else { (receive(), false) };
+        let (arrived, others_run) = if runs_processes {
+            let deliver = || {
+                let arrived = receive();
+                let first = arrived.as_ref().ok().and_then(|it| first_half(it.as_ref()?, driven.peers()));
+                (arrived, first)
+            };
+            driven.run_woken(deliver, send_early)
+        } else {
+            (receive(), false)
+        };
         let Some(arrived) = arrived? else { return Ok(None) };
         let arrived = Arrived { queued: driven.queued(), others_run, ..arrived };
         if !goes_on(&arrived) {

@@ -133,15 +133,23 @@ impl Driven for DrivenNode {
         self.0.perform(work);
     }
 
-    fn run_woken<T>(&self, deliver: impl FnOnce() -> T) -> (T, bool) {
+    fn run_woken<T>(&self, deliver: impl FnOnce() -> (T, Option<u32>), midway: impl FnOnce()) -> (T, bool) {
         self.0.queues.awake.store(true, Ordering::SeqCst);
         #[cfg(feature = "instrument")]
         if self.0.life.is_held.load(Ordering::Relaxed) {
-            return (deliver(), false);
+            return (deliver().0, false);
         }
 
         let mut inline = self.0.runtime.inline_scheduler();
-        let delivered = deliver();
+        let (delivered, first_polls) = deliver();
+        if let Some(polls) = first_polls {
+            let ran = inline.run(polls, WOKEN_TIME);
+            if ran.polls < polls || !ran.more {
+                return (delivered, ran.more);
+            }
+            midway();
+            self.stay_awake();
+        }
         let ran = inline.run(WOKEN_POLLS, WOKEN_TIME);
         (delivered, ran.more)
     }

@@ -101,10 +101,11 @@ impl Search<'_> {
             self.first_of(self.best.without_fault_points());
             self.parts(Part::Strike);
             if is_universal || self.controlled {
+                // Fewer nodes make each later run cheaper.
+                while self.first_of(self.best.with_half_a_group(as_written)) {}
                 self.parts(Part::Step);
                 self.first_of(self.best.with_sleeps_joined());
                 self.parts(Part::Process);
-                while self.first_of(self.best.with_half_a_group(as_written)) {}
                 while self.first_of(self.best.with_a_node_less(as_written)) {}
                 self.first_of(self.best.without_network());
             }

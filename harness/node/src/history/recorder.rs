@@ -188,16 +188,21 @@ impl Recorder {
         (events, dropped)
     }
 
-    /// The recorded events up to a time, in order. If older ones were dropped, also those of the clients among them.
+    /// The recorded events up to a time, in order. If older ones were dropped, only the operations of clients are whole. Then this returns
+    /// those instead, as text, which takes a fifth of the memory.
     pub fn events_until(&self, until: Duration) -> (Vec<Event>, Option<Archive>) {
         let until_ns = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
         let kept = self.kept.lock();
-        let mut events: Vec<Event> = kept.events.iter().filter(|it| it.at_ns <= until_ns).cloned().collect();
-        let archive = (kept.dropped > 0).then(|| kept.archive.clone());
-        drop(kept);
+        let recent = kept.events.iter().filter(|it| it.at_ns <= until_ns);
+        if kept.dropped > 0 {
+            let mut archive = kept.archive.clone();
+            recent.for_each(|event| archive.offer(event));
+            return (Vec::new(), Some(archive.until(until_ns)));
+        }
 
+        let mut events: Vec<Event> = recent.cloned().collect();
         events.sort_by_key(|event| event.at_ns);
-        (events, archive.map(|archive| archive.until(until_ns)))
+        (events, None)
     }
 
     /// The recorded events that `is_wanted` selects, in the order in which they were added.

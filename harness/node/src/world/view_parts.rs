@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 /// Up to so many global names are in every view: reports and events show them.
 const NAMES_ALWAYS: usize = 1_000;
 /// The built-in checkers that do not read the nodes' global names.
-const CHECKERS_WITHOUT_NAMES: [&str; 5] = ["order", "delivery", "down-once", "linearizable", "answers-again"];
+const CHECKERS_WITHOUT_NAMES: [&str; 7] =
+    ["order", "delivery", "down-once", "linearizable", "answers-again", "no-panic", "jepsen"];
 
 /// The large parts of views that a scenario reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +46,8 @@ impl ViewParts {
         let views: BTreeSet<View> =
             scenario.snapshots.iter().map(|snapshot| snapshot.view).chain(in_steps).collect();
         let checks_names = scenario.expectations.iter().any(|expectation| match &expectation.rule {
+            // The checks that are always on judge panics and the operations of clients.
+            Rule::History(_) if expectation.is_implied() => false,
             Rule::History(checker) => !CHECKERS_WITHOUT_NAMES.contains(&checker.as_str()),
             _ => false,
         });
@@ -100,6 +103,7 @@ mod tests {
         assert!(parts("[[expect]]\nid = \"e\"\nalways = \"names.size() == 0\"\n").names(many));
         assert!(parts("[[expect]]\nid = \"e\"\nhistory = \"names\"\n").names(many));
         assert!(!parts("[[expect]]\nid = \"e\"\nhistory = \"order\"\n").names(many));
+        assert!(!parts("[[expect]]\nid = \"e\"\nhistory = \"no-panic\"\n").names(many));
         assert!(parts("[[step]]\nid = \"s\"\nsnapshot = \"registry\"\n").names(many));
         assert!(parts("[[step]]\nid = \"s\"\nsnapshot = \"processes\"\n").processes);
         assert!(parts("[[step]]\nawait = \"nodes[0].view == 'n'\"\n").view);

@@ -86,7 +86,7 @@ impl ClusterNode {
         let names = self.core().names.read();
         let held = names.iter().filter(|(_, owner, _)| !self.runtime().has_ended_here(owner.pid));
         let mut all: Vec<_> =
-            held.map(|(name, owner, _)| (name.to_string(), owner.node.to_string())).collect();
+            held.map(|(name, owner, _)| (name.as_str().to_owned(), owner.node.as_str().to_owned())).collect();
         drop(names);
         all.sort_unstable();
         all

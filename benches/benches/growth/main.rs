@@ -83,7 +83,7 @@ fn report(arguments: &[&str]) -> Outcome<()> {
             // Added by Cargo.
             "--bench" => {}
             "--regatta" => {
-                other_build = Some(fs::canonicalize(arguments.next().ok_or("a file is missing")?)?)
+                other_build = Some(fs::canonicalize(arguments.next().ok_or("a file is missing")?)?);
             }
             word => words.push(word),
         }

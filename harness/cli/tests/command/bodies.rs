@@ -47,8 +47,7 @@ fn in_sequence(url: &str, load: &str) -> String {
 
 #[test]
 fn no_response_time_includes_a_check() {
-    // The first body is checked in its operation, and the second on a thread.
-    for bytes in [4_000, 10_000] {
+    for bytes in [4_000, 100_000] {
         let folder = Folder::new();
         folder.write("it.toml", in_sequence(&server("Server: x", &list(bytes)), "messages = 9"));
         assert_ends(&folder.regatta(["run", "it.toml", "--json=run.json"]), 0, "");

@@ -66,6 +66,8 @@ pub(super) fn changed_names<'a>(
     let mut changed = Vec::new();
     loop {
         let order = match (old.first(), new.first()) {
+            // Views share their texts, so this mostly compares addresses.
+            (Some((one, _)), Some((other, _))) if one == other => Ordering::Equal,
             (Some((one, _)), Some((other, _))) => one.cmp(other),
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
@@ -74,8 +76,8 @@ pub(super) fn changed_names<'a>(
         let was = order.is_le().then(|| old.split_off_first()).flatten();
         match (was, order.is_ge().then(|| new.split_off_first()).flatten()) {
             (Some((_, was)), Some((_, is))) if was == is => {}
-            (_, Some((name, owner))) => changed.push((&**name, Some(&**owner))),
-            (gone, None) => changed.extend(gone.map(|(name, _)| (&**name, None))),
+            (_, Some((name, owner))) => changed.push((name.as_str(), Some(owner.as_str()))),
+            (gone, None) => changed.extend(gone.map(|(name, _)| (name.as_str(), None))),
         }
     }
 }

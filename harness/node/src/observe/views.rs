@@ -149,7 +149,7 @@ fn node(
         ("connections", texts(&shown.connections)),
         ("names_count", number(shown.names_count)),
         ("names_digest", text(&format!("{:016x}", shown.names_digest))),
-        ("names", map(names.iter().map(|(name, owner)| (name.as_str(), text(owner))))),
+        ("names", map(names.iter().map(|(name, owner)| (name.as_str(), text(owner.as_str()))))),
         ("groups", map(groups)),
         ("processes", list(processes)),
         ("handshakes_refused", number(counted.handshakes_refused)),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use regatta::actor::ProcessInfo;
 use regatta::cluster::{ClusterView, MemberInfo, MemberStatus};
-use regatta::{ClusterNode, Pid};
+use regatta::{ClusterNode, Name, NodeName, Pid};
 use regatta_os::platform::resident_kib;
 use regatta_scenario::document::live::Gauges;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,10 @@ pub struct NodeView {
     /// Equal on nodes that know the same names with the same owners.
     pub names_digest: u64,
     /// Global names and the nodes of their owners, sorted by name; `None` if there are too many to show.
-    names: Option<Vec<(String, String)>>,
+    names: Option<Vec<(Name, NodeName)>>,
+    /// How far those names are up to date, for the node's next view.
+    #[serde(skip)]
+    names_seen: u64,
     /// What can change without a [change notification](ClusterNode::changes).
     pub counted: Counted,
 }
@@ -140,15 +143,21 @@ impl LongCall {
 }
 
 impl NodeView {
-    /// The node's view now, with what was counted.
-    pub fn of(node: &ClusterNode, parts: ViewParts, counted: Counted) -> Self {
+    /// The node's view now, with what was counted. `before` is an earlier view of this start of the node.
+    pub fn of(node: &ClusterNode, parts: ViewParts, counted: Counted, before: Option<&Self>) -> Self {
         let names_count = node.global_names_count();
+        let mut names =
+            parts.names(names_count).then(|| before.map(Self::names).unwrap_or_default().to_vec());
+        let seen = before.map_or(0, |before| before.names_seen);
+        let names_seen = names.as_mut().map_or(0, |names| node.update_global_names(names, seen));
+
         Self {
             connections: node.peers(),
             view: if parts.view { agreed_view(node) } else { String::new() },
             names_count: names_count as u64,
             names_digest: node.global_names_digest(),
-            names: parts.names(names_count).then(|| node.global_names()),
+            names,
+            names_seen,
             counted,
             ..Self::membership(node)
         }
@@ -161,8 +170,13 @@ impl NodeView {
     }
 
     /// Global names and the nodes of their owners, sorted by name; empty if there are too many to show.
-    pub fn names(&self) -> &[(String, String)] {
+    pub fn names(&self) -> &[(Name, NodeName)] {
         self.names.as_deref().unwrap_or_default()
+    }
+
+    /// The same as texts.
+    pub fn name_texts(&self) -> impl Iterator<Item = (String, String)> {
+        self.names().iter().map(|(name, owner)| (name.to_string(), owner.to_string()))
     }
 
     /// Whether the node knows too many names to show them.
@@ -174,7 +188,7 @@ impl NodeView {
     pub(crate) fn owner(&self, name: &str) -> Option<&str> {
         let names = self.names();
         let at = names.binary_search_by(|(of, _)| of.as_str().cmp(name)).ok()?;
-        Some(&names[at].1)
+        Some(names[at].1.as_str())
     }
 }
 

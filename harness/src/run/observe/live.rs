@@ -103,7 +103,7 @@ fn state(session: &Session, views: &Views, verdicts: &[Verdict]) -> RunState {
             let fault = faults.iter().find(|(_, nodes)| nodes.contains(name)).map(|(fault, _)| fault.clone());
             node.trouble = paused.contains(name).then(|| "paused".to_owned()).or(fault);
             node.beliefs = beliefs(session, view);
-            node.names = view.names().iter().take(FRAME_NAMES_MAX).cloned().collect();
+            node.names = view.name_texts().take(FRAME_NAMES_MAX).collect();
         }
         if !rules.is_empty() {
             node.paths = (0..all.len()).map(|to| path(&rules, from, to)).collect();

@@ -129,5 +129,5 @@ impl Artifacts {
 
 /// The global names that each running node knows, with their owners.
 pub(crate) fn registries(session: &Session) -> Vec<(String, Vec<(String, String)>)> {
-    session.cluster.views().map(|(node, view)| (node, view.names().to_vec())).collect()
+    session.cluster.views().map(|(node, view)| (node, view.name_texts().collect())).collect()
 }

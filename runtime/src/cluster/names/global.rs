@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use regatta_proto::engine::Engine;
 use regatta_proto::host::Host;
-use regatta_proto::id::{Name, Pid};
+use regatta_proto::id::{Name, NodeName, Pid};
 use regatta_proto::registry::{ClaimError, Owner};
 
 use crate::actor::RegisterError;
@@ -90,6 +90,29 @@ impl ClusterNode {
         drop(names);
         all.sort_unstable();
         all
+    }
+
+    /// Brings a sorted list of [`global_names`](Self::global_names) up to date, without sorting or allocating those that it has.
+    /// `seen` is 0 for an empty list, and otherwise what the last call has returned.
+    #[doc(hidden)]
+    pub fn update_global_names(&self, list: &mut Vec<(Name, NodeName)>, seen: u64) -> u64 {
+        let names = self.core().names.read();
+        let is_held = |owner: &Owner| !self.runtime().has_ended_here(owner.pid);
+        list.retain(|(name, node)| {
+            names.get(name.as_str()).is_some_and(|owner| owner.node == *node && is_held(owner))
+        });
+
+        let kept = list.len();
+        for (name, owner) in names.after(seen) {
+            if is_held(owner) && list[..kept].binary_search_by(|(other, _)| other.cmp(name)).is_err() {
+                list.push((name.clone(), owner.node.clone()));
+            }
+        }
+        if list.len() > kept {
+            // This sort finds the part that is in order already.
+            list.sort();
+        }
+        names.insertions()
     }
 
     /// The number of global names, as this node sees them.

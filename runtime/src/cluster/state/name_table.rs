@@ -8,32 +8,34 @@ use rustc_hash::FxHashMap;
 /// Names and their owners.
 #[derive(Debug, Default)]
 pub(crate) struct NameTable {
-    /// Each with the age of the runtime when it got the name, in nanoseconds.
-    owners: FxHashMap<Name, (Owner, u64)>,
+    /// Each with the age of the runtime when it got the name, in nanoseconds, and with the number of that insertion.
+    owners: FxHashMap<Name, (Owner, u64, u64)>,
+    insertions: u64,
     /// The sum of the entries' hashes, which does not depend on their order.
     digest: u64,
 }
 
 impl NameTable {
     pub(crate) fn get(&self, name: &str) -> Option<&Owner> {
-        self.owners.get(name).map(|(owner, _)| owner)
+        self.owners.get(name).map(|(owner, ..)| owner)
     }
 
     /// One of the items of [`iter`](Self::iter).
     pub(crate) fn entry(&self, name: &str) -> Option<(&Name, &Owner, u64)> {
-        self.owners.get_key_value(name).map(|(name, (owner, since))| (name, owner, *since))
+        self.owners.get_key_value(name).map(|(name, (owner, since, _))| (name, owner, *since))
     }
 
     /// Sets the owner of a name.
     pub(crate) fn insert(&mut self, name: Name, owner: Owner, now: u64) {
         let added = hash(name.as_str(), owner.pid);
-        let lost = self.owners.get(&name).map_or(0, |(before, _)| hash(name.as_str(), before.pid));
+        let lost = self.owners.get(&name).map_or(0, |(before, ..)| hash(name.as_str(), before.pid));
         self.digest = self.digest.wrapping_sub(lost).wrapping_add(added);
-        self.owners.insert(name, (owner, now));
+        self.insertions += 1;
+        self.owners.insert(name, (owner, now, self.insertions));
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        if let Some((owner, _)) = self.owners.remove(name) {
+        if let Some((owner, ..)) = self.owners.remove(name) {
             self.digest = self.digest.wrapping_sub(hash(name, owner.pid));
         }
     }
@@ -47,9 +49,19 @@ impl NameTable {
         self.digest
     }
 
+    pub(crate) const fn insertions(&self) -> u64 {
+        self.insertions
+    }
+
+    /// The names that have got their owners after so many insertions.
+    pub(crate) fn after(&self, insertions: u64) -> impl Iterator<Item = (&Name, &Owner)> {
+        let later = self.owners.iter().filter(move |(_, (.., number))| *number > insertions);
+        later.map(|(name, (owner, ..))| (name, owner))
+    }
+
     /// All names with their owners and since when they are, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Name, &Owner, u64)> {
-        self.owners.iter().map(|(name, (owner, since))| (name, owner, *since))
+        self.owners.iter().map(|(name, (owner, since, _))| (name, owner, *since))
     }
 }
 

@@ -9,7 +9,7 @@ use regatta_scenario::model::{Amount, Load, LoadModel};
 use tokio::task::JoinSet;
 
 use super::requester::Requester;
-use super::stopwatch::Stopwatch;
+use super::stopwatch::{Company, Stopwatch};
 use crate::behaviour::work;
 use crate::load::cost::Reading;
 use crate::load::meter::Meter;
@@ -33,7 +33,10 @@ pub(in crate::load) async fn run(
         Amount::Duration(length) => Until::Time(warm.saturating_add(length.as_nanos() as u64)),
         Amount::Messages(each) => Until::Requests(each.saturating_mul(senders)),
     };
+    // A search for the saturation also tries one request at a time, but needs the rate that it has really reached.
+    let is_alone = senders == 1 && load.model == LoadModel::Closed(vec![1]);
     let shared = Arc::new(Shared {
+        company: if is_alone { Company::None } else { Company::Closed },
         requester: requester.clone(),
         time: Time::of(from, Duration::ZERO),
         warm,
@@ -67,7 +70,7 @@ pub(in crate::load) async fn run(
     trial.tail.busy += Duration::from_nanos(*before_warm);
 
     // With one request at a time, the server is idle during a check. With more, no arithmetic gives the rate without checks.
-    if senders == 1 && load.model == LoadModel::Closed(vec![1]) {
+    if is_alone {
         trial.tail.stood = Duration::from_nanos(*stood);
     } else {
         trial.waited_for_checks = Duration::from_nanos(*waited / (senders * in_flight).max(1));
@@ -78,6 +81,7 @@ pub(in crate::load) async fn run(
 /// What the tasks of a trial share. Times are nanoseconds since its start.
 struct Shared {
     requester: Arc<Requester>,
+    company: Company,
     time: Time,
     /// When the warm-up ends.
     warm: u64,
@@ -113,7 +117,7 @@ impl Shared {
                 tokio::task::yield_now().await;
             }
             let Some(begun) = self.begin() else { return };
-            let mut watch = Stopwatch::since(&self.time, begun);
+            let mut watch = Stopwatch::since(&self.time, begun, self.company);
             let result = self.requester.request(&mut watch).await;
             let ended = self.time.now();
             uncounted(|| self.record(begun, ended, &result, &watch));

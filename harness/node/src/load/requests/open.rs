@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::requester::Requester;
-use super::stopwatch::Stopwatch;
+use super::stopwatch::{Company, Stopwatch};
 use crate::load::error::LoadError;
 use crate::load::intervals::histogram;
 use crate::load::open::{Answers, Schedule, Sent};
@@ -79,7 +79,7 @@ impl Shared {
         let (due, begun) = (schedule.due[index], schedule.time.now());
         schedule.sent_at[index].store(begun, Relaxed);
         delays.lock().saturating_record(begun.saturating_sub(due).max(1));
-        let mut watch = Stopwatch::scheduled(&schedule.time, due);
+        let mut watch = Stopwatch::since(&schedule.time, due, Company::Open);
         let result = requester.request(&mut watch).await;
         uncounted(|| self.record(index, result, &watch));
     }

@@ -15,7 +15,7 @@ use regatta_scenario::model::{HttpRequests, Load, RequestClient, Requests};
 
 use super::http::{self, Plan, RequestTotals};
 use super::keys::KeyDraw;
-use super::stopwatch::Stopwatch;
+use super::stopwatch::{Company, Stopwatch};
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
 use crate::http::{ON_HINDRANCE, OnHindrance};
 use crate::load::error::LoadError;
@@ -113,7 +113,7 @@ impl Requester {
     /// kind of the first failure.
     pub(crate) async fn probe(&self, from: &Source) -> Result<(), String> {
         let time = Time::of(from, Duration::ZERO);
-        let mut unread = Stopwatch::since(&time, 0);
+        let mut unread = Stopwatch::since(&time, 0, Company::None);
         let first = self.draw();
         let mut numbers = match &self.client {
             Client::Http(client) => client.plan.numbers_of_served(first.number, self.nodes),

@@ -11,8 +11,7 @@ use crate::load::pacing::{Clock, Time};
 
 pub(in crate::load) struct Stopwatch<'a> {
     time: &'a Time,
-    /// Whether further operations begin on a schedule, however long this one takes.
-    pub(super) is_scheduled: bool,
+    pub(super) company: Company,
     /// For how long it has stood.
     pub(super) stood: u64,
     /// The part of that time in which it has waited for another thread.
@@ -23,14 +22,19 @@ pub(in crate::load) struct Stopwatch<'a> {
     requests: Vec<(Arc<str>, Option<u64>)>,
 }
 
-impl<'a> Stopwatch<'a> {
-    pub(super) const fn since(time: &'a Time, due: u64) -> Self {
-        Self { time, is_scheduled: false, stood: 0, waited: 0, due, requests: Vec::new() }
-    }
+/// The other operations beside the one that is timed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Company {
+    None,
+    /// A fixed number.
+    Closed,
+    /// Those that a schedule begins, however long this one takes.
+    Open,
+}
 
-    /// For an operation of an open load.
-    pub(super) fn scheduled(time: &'a Time, due: u64) -> Self {
-        Self { is_scheduled: true, ..Self::since(time, due) }
+impl<'a> Stopwatch<'a> {
+    pub(super) const fn since(time: &'a Time, due: u64, company: Company) -> Self {
+        Self { time, company, stood: 0, waited: 0, due, requests: Vec::new() }
     }
 
     /// What the time would be without the generator's work.

@@ -166,13 +166,15 @@ impl Agent {
         let gauges = self.sampler.as_ref().map(|sampler| sampler.gauges(&self.node, &self.context));
         let states = self.setup.states.0.lock().clone();
         let counted = Counted { calls, gauges, states, ..Counted::of(&self.node, &self.programs, parts) };
-        let view = match last.take().filter(|(before, _)| *before == changes) {
-            Some((_, view)) if view.counted == counted => view,
-            Some((_, mut view)) => {
+        let view = match last.take() {
+            Some((before, view)) if before == changes && view.counted == counted => view,
+            Some((before, mut view)) if before == changes => {
                 Arc::make_mut(&mut view).counted = counted;
                 view
             }
-            None => Arc::new(NodeView::of(&self.node, parts, counted)),
+            outdated => {
+                Arc::new(NodeView::of(&self.node, parts, counted, outdated.as_ref().map(|(_, view)| &**view)))
+            }
         };
         last.insert((changes, view)).1.clone()
     }

@@ -27,7 +27,7 @@ use crate::behaviour::{Failure, LoadRequest, Setup};
 use crate::http::{BodyUse, Endpoint, Pool, Reply};
 use crate::load::error::{InputError, LoadError};
 use crate::load::pacing::{Clock, Time};
-use crate::load::requests::stopwatch::Stopwatch;
+use crate::load::requests::stopwatch::{Company, Stopwatch};
 use crate::load::source::Source;
 
 pub(in crate::load) struct Client {
@@ -107,7 +107,7 @@ impl Client {
             while !is_over.load(Relaxed)
                 && let Some(user) = self.plan.users.get(next.fetch_add(1, Relaxed))
             {
-                let mut watch = Stopwatch::since(time, time.now());
+                let mut watch = Stopwatch::since(time, time.now(), Company::Closed);
                 is_over.fetch_or(self.session(user, &mut watch).await.is_err(), Relaxed);
                 watch.add_to(&mut self.plan.login_times.lock());
             }

@@ -13,7 +13,7 @@ use super::body;
 use super::inspect::{Inspection, Taken};
 use super::plan::Planned;
 use crate::http::BODY_BYTES_MAX;
-use crate::load::requests::stopwatch::Stopwatch;
+use crate::load::requests::stopwatch::{Company, Stopwatch};
 
 /// Why an open load has given an operation up.
 pub(in crate::load) const CHECKS_BEHIND: &str =
@@ -73,7 +73,8 @@ impl Inspector {
         let reply = &inspection.reply;
         let is_large =
             request.reads_body() && (reply.body.len() > SMALL_BYTES_MAX || body::is_packed(&reply.headers));
-        let Some(to_thread) = self.to_thread.as_ref().filter(|_| is_large) else {
+        let Some(to_thread) = self.to_thread.as_ref().filter(|_| is_large && watch.company != Company::None)
+        else {
             return watch.without(move || inspection.judge(request)).into();
         };
 
@@ -81,7 +82,7 @@ impl Inspector {
         let room = match self.room.clone().try_acquire_many_owned(bytes) {
             Ok(room) => room,
             // Further operations would begin, and their bodies would pile up.
-            Err(_) if watch.is_scheduled => return Inspected::Dropped,
+            Err(_) if watch.company == Company::Open => return Inspected::Dropped,
             Err(_) => {
                 watch.wait(self.room.clone().acquire_many_owned(bytes)).await.expect("it is never closed")
             }

@@ -66,7 +66,7 @@ fn no_response_time_includes_a_check() {
 #[test]
 fn a_load_whose_checks_cannot_keep_up_is_invalid() {
     let folder = Folder::new();
-    folder.write("it.toml", in_sequence(&server("Server: x", &list(10_000)), "messages = 8\nin_flight = 4"));
+    folder.write("it.toml", in_sequence(&server("Server: x", &list(4_000)), "messages = 16\nin_flight = 4"));
     assert_ends(&folder.regatta(["run", "it.toml"]), 2, "has waited for the checks of bodies");
 
     // Two such bodies may wait for the thread, which does not end the first check before the last request is due.

@@ -105,18 +105,19 @@ impl Pool {
     /// # Errors
     /// Like [`Request::send`] and [`Response::bytes`]. The text has no address, so it can be the kind of a failure in a load.
     pub async fn send(&self, request: &Request) -> Result<Answer, Failure> {
-        let Reply { status, body, .. } =
-            uncounted_future(self.exchange(&|| request.outgoing(), BodyUse::Keep)).await?;
+        let exchange =
+            async { self.exchange(request.outgoing()?, &|| request.outgoing(), BodyUse::Keep).await };
+        let Reply { status, body, .. } = uncounted_future(exchange).await?;
         Ok(Answer { status, body })
     }
 
-    /// Like [`send`](Self::send). hyper consumes a request, so `request` makes it anew if it has to be sent again.
+    /// Like [`send`](Self::send). hyper consumes a request, so `again` makes it anew if it has to be sent again.
     pub(crate) async fn exchange(
         &self,
-        request: &(dyn Fn() -> Result<Outgoing, Failure> + Sync),
+        outgoing: Outgoing,
+        again: &(dyn Fn() -> Result<Outgoing, Failure> + Sync),
         body_use: BodyUse,
     ) -> Result<Reply, Failure> {
-        let outgoing = request()?;
         let is_safe = outgoing.method().is_safe();
         let no_connection = |error| Failure::NoEffect(format!("no connection: {}", reason(&error)));
         let (server, connection) = self.connect().await.map_err(no_connection)?;
@@ -141,7 +142,7 @@ impl Pool {
                 // A server that takes no new connection has failed after all.
                 let connection = server.attempt().opening.await.map_err(|_| failure)?;
                 count(server.address, "closed an idle connection, so a request was sent again");
-                Response::fetch(connection, request()?).await?
+                Response::fetch(connection, again()?).await?
             }
         };
         let took = begun.elapsed();

@@ -32,7 +32,7 @@ impl Response {
         let (mut head, body) = connection.send(request).await?.into_parts();
         for value in head.headers.values_mut().filter(|value| !value.as_bytes().is_ascii()) {
             let text = String::from_utf8_lossy(value.as_bytes()).into_owned();
-            *value = text.try_into().expect("a replacement is no control character");
+            *value = text.into_bytes().try_into().expect("a replacement is no control character");
         }
         Ok(Self { status: head.status.as_u16(), headers: head.headers, body, failure: None, connection })
     }

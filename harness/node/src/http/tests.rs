@@ -272,3 +272,9 @@ async fn each_address_of_a_name_that_takes_a_connection_is_used() {
         Endpoint::listening(vec![Endpoint::plain(third)], DEADLINE).await.expect_err("none listens");
     assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
 }
+
+#[tokio::test]
+async fn a_header_may_have_any_letters() {
+    let answered = response("HTTP/1.1 204 No Content\r\nX-User: Jörg\r\n\r\n").await.expect("a response");
+    assert_eq!(answered.header("x-user"), Some("Jörg"));
+}

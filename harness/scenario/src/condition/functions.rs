@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use regex_lite::Regex;
 
 use super::budget::{Budget, OPERATION_STEPS};
@@ -33,6 +34,7 @@ pub(super) fn call(
             Some(Datum::Bool(patterns.for_search(text(0)?, text(1)?, budget)?.is_match(text(0)?)))
         }
         Function::Extract => Some(extract(patterns.for_search(text(0)?, text(1)?, budget)?, text(0)?)),
+        Function::Encode => encode(first),
         Function::Max => Some(extreme(Ordering::Greater, arguments, budget)?),
         Function::Min => Some(extreme(Ordering::Less, arguments, budget)?),
         Function::Size => size(first).map(|size| Datum::Int(size as i64)),
@@ -53,6 +55,15 @@ fn extract(pattern: &Regex, text: &str) -> Datum {
     let found =
         pattern.captures(text).and_then(|groups| groups.iter().skip(1).flatten().next().or(groups.get(0)));
     found.map_or(Datum::Null, |part| Datum::Text(part.as_str().into()))
+}
+
+/// A value for the query of a link. It is null for an empty text, with which many lists mark their last page.
+fn encode(value: &Datum) -> Option<Datum> {
+    Some(match value {
+        Datum::Text(text) if text.is_empty() => Datum::Null,
+        Datum::Text(text) => Datum::Text(utf8_percent_encode(text, NON_ALPHANUMERIC).to_string().into()),
+        _ => Datum::Text(value.as_whole()?.to_string().into()),
+    })
 }
 
 /// The largest or the smallest of the arguments, or of the elements of the only one.

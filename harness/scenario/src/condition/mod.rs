@@ -12,7 +12,7 @@
 //! `false && 32`.
 //!
 //! Conditions are more permissive than CEL. Kinds of numbers mix in arithmetic, where an `int` and a `uint` give an
-//! `int`. `max`, `min` and `extract` are built in, and every function is also a method. `string` accepts any value, and
+//! `int`. `max`, `min`, `extract` and `encode` are built in, and every function is also a method. `string` accepts any value, and
 //! `string(1.0)` is `'1.0'`. Every string literal may contain line breaks. `has(a.b)` is false if `a` is not a map.
 
 // | Files | Job |

@@ -9,7 +9,7 @@ use super::datum::Datum;
 use super::evaluate::Scope;
 use super::expression::{Expression, Kind};
 use super::shape::Shape;
-use super::{Condition, ConditionError, Observation, Value, parse};
+use super::{Condition, ConditionError, Observation, Value, parse, value};
 use crate::diagnostic::Problem;
 
 words! {
@@ -74,8 +74,31 @@ impl Condition {
     pub fn value(&self, observation: &Observation) -> Option<Value> {
         let scope = || Scope::new(observation, STEPS_MAX);
         selected(&mut scope(), &self.expression)
-            .or_else(|| scope().evaluate(&self.expression).ok()?.as_value())
+            .or_else(|| scope().evaluate(&self.expression).ok().as_ref().and_then(kept))
     }
+
+    /// Whether it has no value although all that it reads is there, as when it adds a number to a text.
+    #[must_use]
+    pub fn is_mistaken(&self, observation: &Observation) -> bool {
+        Scope::new(observation, STEPS_MAX).evaluate(&self.expression).is_err_and(|it| !it.why.is_absence())
+    }
+}
+
+/// A computed value, also one with lists and maps that the expression has made.
+fn kept(datum: &Datum) -> Option<Value> {
+    datum.as_value().or_else(|| match datum {
+        Datum::Uint(number) => i64::try_from(*number).ok().map(Value::Int),
+        Datum::List(list) => {
+            list.iter().map(|element| kept(&element)).collect::<Option<_>>().map(Value::List)
+        }
+        Datum::Map(map) => {
+            let entry =
+                |(key, value)| if let Datum::Text(name) = key { Some((name, kept(&value)?)) } else { None };
+            let entries: Vec<_> = map.iter().map(entry).collect::<Option<_>>()?;
+            Some(value::map(entries.iter().map(|(name, value)| (&**name, value.clone()))))
+        }
+        _ => None,
+    })
 }
 
 /// The part of the observation that an expression only selects. Unlike a computed number, that part has all its digits.

@@ -103,6 +103,11 @@ async fn answer(
         "/list/first" if shop.flaw == "circles" => r#"{"next": "first"}"#.into_response(),
         "/list/first" if uri.query().is_none() => r#"{"next": "?page[n]=2"}"#.into_response(),
         "/list/first" => r#"{"next": "last"}"#.into_response(),
+        "/cursor" => match uri.query() {
+            None => r#"{"cursor": "a+b&"}"#.into_response(),
+            Some("after=a%2Bb%26") => r#"{"cursor": 17}"#.into_response(),
+            Some(_) => r#"{"cursor": ""}"#.into_response(),
+        },
         "/list/last" if shop.flaw == "apologises" => "sorry".into_response(),
         "/list/last" => r#"{"next": null, "id": ""}"#.into_response(),
         _ => ().into_response(),
@@ -336,6 +341,8 @@ fn a_list_that_was_not_read_to_its_end_is_lost_wrong_or_no_evidence() {
         ("apologises", BROWSING, 5, "`body.next` has no value"),
         ("", &BROWSING.replace("body.next", "body.nxet"), 3, "has found no link in any response"),
         ("", &in_segment, 3, "`id` is empty"),
+        ("", &in_segment.replace("{{kept.id}}", "{{kept.id}}{{kept.id}}#x"), 3, "`id` is empty"),
+        ("", "path = '/cursor?after=a%2Bb%26'\nnext = \"'?after=' + body.cursor\"", 1, "has no value"),
     ] {
         let (report, seen) = run(flaw, ONCE, http);
         let said = format!("{:?} {:?}", report.findings, report.notes);
@@ -356,4 +363,16 @@ fn a_table_gives_whole_paths_and_whole_bodies() {
         run("", ONCE, &format!("data = {file:?}\npath = '{{{{row.путь}}}}'\nbody = '{{{{row.body}}}}'"));
     assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
     assert_eq!(seen, [("/a%20b/c?d=%2F".to_owned(), r#"{"n": 1}"#.to_owned())]);
+}
+
+#[test]
+fn a_cursor_is_encoded_and_a_computed_list_is_kept() {
+    let requests = r#"sequence.request = [
+        { name = "a", path = "/cursor", next = "'?after=' + encode(body.cursor)", keep.all = "[{'n': [1].map(it, it + 1)}]" },
+        { name = "b", path = "/", body = "{{kept.all}}" },
+    ]"#;
+    let (report, seen) = run("", ONCE, requests);
+
+    assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
+    assert_eq!((seen.len(), &*seen[2].0, &*seen[3].1), (4, "/cursor?after=17", r#"[{"n":[2]}]"#));
 }

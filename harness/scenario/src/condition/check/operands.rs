@@ -90,7 +90,7 @@ impl Check<'_> {
             Function::Max | Function::Min => self.extreme(span, function, arguments),
             Function::Size | Function::Int | Function::Uint => Shape::Number,
             Function::Double => Shape::Double,
-            Function::String => Shape::TEXT,
+            Function::String | Function::Encode => Shape::TEXT,
             Function::Bytes => Shape::Bytes,
             Function::Bool => Shape::Bool,
             Function::Type => Shape::Type,
@@ -179,6 +179,7 @@ const fn takes(function: Function, shape: &Shape) -> bool {
             matches!(shape, Any | Text(_) | Bytes | List(_) | Map(..) | MixedMap(_) | Record(_))
         }
         Function::Int | Function::Uint | Function::Double => matches!(shape, Any | Number | Double | Text(_)),
+        Function::Encode => matches!(shape, Any | Number | Text(_)),
         Function::Bytes => matches!(shape, Any | Text(_) | Bytes),
         Function::Bool => matches!(shape, Any | Text(_) | Bool),
         Function::Max | Function::Min | Function::String | Function::Type | Function::Dyn => true,

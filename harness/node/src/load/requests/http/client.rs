@@ -192,7 +192,7 @@ impl Client {
         let mut target = template.target(&operation.values, &self.site, operation.previous.as_ref());
 
         for page in 1.. {
-            let fetched = self.fetch(request, operation, target).await;
+            let fetched = self.fetch(request, operation, target, watch).await;
             if let Some(name) = &given.name {
                 watch.end_request(name, fetched.is_ok());
             }
@@ -233,9 +233,10 @@ impl Client {
         request: &Planned,
         operation: &Operation,
         target: Result<Uri, Failure>,
+        watch: &mut Stopwatch<'_>,
     ) -> Result<(Uri, Reply), Stop> {
         let target = target?;
-        let reply = timeout(self.timeout, pin!(self.exchange(request, operation, &target))).await;
+        let reply = timeout(self.timeout, pin!(self.exchange(request, operation, &target, watch))).await;
         let reply = reply.map_err(|_| Stop::NoResponse("timeout".to_owned()))??;
         if request.given.accepts(reply.status) {
             Ok((target, reply))
@@ -249,6 +250,7 @@ impl Client {
         request: &Planned,
         operation: &Operation,
         target: &Uri,
+        watch: &mut Stopwatch<'_>,
     ) -> Result<Reply, Failure> {
         let _permit = match &self.in_use {
             Some(in_use) => {
@@ -262,11 +264,12 @@ impl Client {
             None => None,
         };
         let body_use = if request.reads_body() { BodyUse::Keep } else { BodyUse::Discard };
-        let outgoing = || request.template.fill(&operation.values, target, &operation.cookies);
+        let fill = || request.template.fill(&operation.values, target, &operation.cookies);
+        let outgoing = watch.without(fill)?;
 
         // It counts first, because the timeout may end this future at any time.
         request.total.lock().sent += 1;
-        let reply = self.pool.exchange(&outgoing, body_use).await;
+        let reply = self.pool.exchange(outgoing, &fill, body_use).await;
         if matches!(reply, Err(Failure::NoEffect(_))) {
             request.total.lock().sent -= 1;
         }

@@ -1,9 +1,10 @@
 //! The cookies that a user sends back, as RFC 6265 says in sections 5.3 and 5.4. A jar serves one site.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use cookie::Cookie;
+use cookie::time::{Date, Month, OffsetDateTime};
 use hyper::HeaderMap;
 use hyper::header::{DATE, HeaderValue, SET_COOKIE};
 use regatta_scenario::condition::value::{self, Value};
@@ -13,6 +14,8 @@ use super::site::Site;
 
 /// Beyond so many, the oldest gives way. Browsers keep about as many for a site.
 const COOKIES_MAX: usize = 180;
+const MONTHS: [&str; 12] =
+    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
@@ -90,14 +93,39 @@ pub(super) fn variable(headers: &HeaderMap) -> Value {
 fn set_by(headers: &HeaderMap) -> impl Iterator<Item = (Cookie<'_>, Option<Duration>)> {
     // As in browsers, a date counts by the server's own clock.
     let server_time = || {
-        let date = headers.get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-        date.unwrap_or_else(SystemTime::now)
+        let date = headers.get(DATE).and_then(|date| parse_date(date.to_str().ok()?));
+        date.unwrap_or_else(OffsetDateTime::now_utc)
     };
     let lines = headers.get_all(SET_COOKIE).iter().filter_map(|line| str::from_utf8(line.as_bytes()).ok());
-    lines.filter_map(|line| Cookie::parse(line).ok()).map(move |cookie| {
-        let left = cookie.max_age().or_else(|| Some(cookie.expires_datetime()? - server_time()));
-        (cookie, left.map(|left| left.try_into().unwrap_or_default()))
+    lines.filter_map(move |line| {
+        let cookie = Cookie::parse(line).ok()?;
+        let mut attributes = line.split(';').skip(1).filter_map(|attribute| attribute.split_once('='));
+        let expires = attributes.find(|(name, _)| name.trim().eq_ignore_ascii_case("expires"));
+
+        let left = cookie.max_age().or_else(|| Some(parse_date(expires?.1)? - server_time()));
+        Some((cookie, left.map(|left| left.try_into().unwrap_or_default())))
     })
+}
+
+/// As section 5.1.1 says. The crate `cookie` knows only a few fixed layouts, and misses those of Rack, for example.
+fn parse_date(text: &str) -> Option<OffsetDateTime> {
+    let words = || text.split(|it: char| !it.is_ascii_alphanumeric() && it != ':');
+    let mut clock = words().find(|word| word.contains(':'))?.split(':').map(|part| part.parse().ok());
+    let month = words().find_map(|word| {
+        MONTHS.iter().position(|it| it.eq_ignore_ascii_case(word.get(..3).unwrap_or(word)))
+    })?;
+
+    let mut numbers = Vec::from_iter(words().filter(|word| word.parse::<u16>().is_ok()));
+    let day = numbers.remove(numbers.iter().position(|word| word.len() <= 2)?);
+    let year = match numbers.first()?.parse().ok()? {
+        year @ ..70 => 2000 + year,
+        year @ 70..100 => 1900 + year,
+        year => year,
+    };
+
+    let date =
+        Date::from_calendar_date(year, Month::January.nth_next(month as u8), day.parse().ok()?).ok()?;
+    Some(date.with_hms(clock.next()??, clock.next()??, clock.next()??).ok()?.assume_utc())
 }
 
 fn is_for(site: &Site, cookie: &Cookie<'_>) -> bool {
@@ -140,6 +168,16 @@ mod tests {
 
         jar.store(&site, "/", &response(&["all=; Max-Age=0", "brief=; Max-Age=-1"]));
         assert_eq!(jar.header("/"), None);
+    }
+
+    #[test]
+    fn a_date_is_read_in_any_layout() {
+        for text in
+            ["Sun, 06 Nov 1994 08:49:37 -0000", "sunday, 6-nov-94 8:49:37 UTC", "Sun Nov  6 08:49:37 1994"]
+        {
+            assert_eq!(parse_date(text).map(OffsetDateTime::unix_timestamp), Some(784_111_777), "{text}");
+        }
+        assert_eq!(parse_date("31 Nov 1994 08:49:37"), None);
     }
 
     #[test]

@@ -108,7 +108,9 @@ impl Inspection {
         let next = given.next.as_ref().map(|expression| match expression.value(variables) {
             Some(Value::Text(link)) => Ok((!link.is_empty()).then(|| link.to_string())),
             // The last page may lack the field, but an unreadable page must not pass for the last.
-            None if request.variables.iter().any(|it| !variables.has(it.name())) => {
+            None if request.variables.iter().any(|it| !variables.has(it.name()))
+                || expression.is_mistaken(variables) =>
+            {
                 Err(Unmet { expression, how: "has no value" })
             }
             None | Some(Value::Null) => Ok(None),

@@ -1,9 +1,11 @@
 //! Keeps the inspection of responses out of the response times.
 //!
-//! The caller's stopwatch stands meanwhile. That is not enough for a large body: on the executor, it would delay the other requests.
-//! So a thread of its own inspects it, and the operation waits for that only if it needs the result.
+//! The caller's stopwatch stands meanwhile. That is not enough for a large body or a slow check, which would delay the other requests on
+//! the executor. So a thread of its own inspects those, and the operation waits for that only if it needs the result.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use regatta_os::allocation::uncounted;
@@ -20,7 +22,11 @@ pub(in crate::load) const CHECKS_BEHIND: &str =
     "the checks of the bodies cannot keep up; lower the rate, or check less of a body";
 /// A smaller body is inspected sooner than the thread would wake.
 const SMALL_BYTES_MAX: usize = 8 << 10;
-/// The bodies that wait for the thread. Any single body fits.
+/// A check that takes longer goes to the thread too. A single one may only have been interrupted.
+const SLOW: Duration = Duration::from_micros(250);
+const SLOW_IN_A_ROW: u64 = 2;
+/// The bodies that wait for the thread, and their bytes. Any single body fits.
+const WAITING_MAX: u32 = 256;
 const WAITING_BYTES_MAX: u32 = BODY_BYTES_MAX as u32;
 
 pub(super) struct Inspector {
@@ -54,7 +60,7 @@ impl Inspector {
             let work = move || {
                 for job in jobs {
                     // The operation need not wait for the result.
-                    let _ = job.done.send(job.inspection.judge(&job.request));
+                    let _ = job.done.send(judge(&job.inspection, &job.request, true));
                 }
             };
             thread::Builder::new().name("inspector".to_owned()).spawn(|| uncounted(work)).map(|_| to_thread)
@@ -73,12 +79,13 @@ impl Inspector {
         let reply = &inspection.reply;
         let is_large =
             request.reads_body() && (reply.body.len() > SMALL_BYTES_MAX || body::is_packed(&reply.headers));
-        let Some(to_thread) = self.to_thread.as_ref().filter(|_| is_large && watch.company != Company::None)
+        let is_long = is_large || request.slow_checks.load(Relaxed) >= SLOW_IN_A_ROW;
+        let Some(to_thread) = self.to_thread.as_ref().filter(|_| is_long && watch.company != Company::None)
         else {
-            return watch.without(move || inspection.judge(request)).into();
+            return watch.without(move || judge(&inspection, request, self.to_thread.is_some())).into();
         };
 
-        let bytes = reply.body.len().max(SMALL_BYTES_MAX) as u32;
+        let bytes = (reply.body.len() as u32).max(WAITING_BYTES_MAX / WAITING_MAX);
         let room = match self.room.clone().try_acquire_many_owned(bytes) {
             Ok(room) => room,
             // Further operations would begin, and their bodies would pile up.
@@ -102,6 +109,18 @@ impl Inspector {
     pub(super) async fn finish(&self) {
         drop(self.room.acquire_many(WAITING_BYTES_MAX).await);
     }
+}
+
+/// In real time, this also notes whether the request's checks are slow.
+fn judge(inspection: &Inspection, request: &Planned, is_real_time: bool) -> Option<Taken> {
+    let begun = is_real_time.then(Instant::now);
+    let taken = inspection.judge(request);
+    if begun.is_some_and(|begun| begun.elapsed() > SLOW) {
+        request.slow_checks.fetch_add(1, Relaxed);
+    } else {
+        request.slow_checks.store(0, Relaxed);
+    }
+    taken
 }
 
 impl From<Option<Taken>> for Inspected {

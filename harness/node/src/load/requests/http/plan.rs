@@ -4,6 +4,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use regatta_scenario::condition::value::{self, Value};
@@ -39,6 +40,8 @@ pub(super) struct Planned {
     pub(super) template: Template,
     pub(super) variables: Vec<ResponseVariable>,
     pub(super) of_body: Needs,
+    /// How many of its latest inspections have been slow.
+    pub(super) slow_checks: AtomicU64,
     pub(super) total: Mutex<RequestTotal>,
     pub(super) coverage: Mutex<CheckCoverage>,
 }
@@ -155,6 +158,7 @@ impl Planned {
             coverage: Mutex::default(),
             variables: inspect::variables(given),
             of_body: Needs::of(ResponseVariable::Body.name(), given.expressions()),
+            slow_checks: AtomicU64::new(0),
             total: Mutex::default(),
         })
     }

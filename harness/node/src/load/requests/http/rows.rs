@@ -79,7 +79,7 @@ fn parse(source: &Source, columns: &Columns<'_>) -> Result<Vec<Value>, RowsError
     }
 
     let text = source.text();
-    let rows = if text.trim_start().starts_with(['{', '[']) {
+    let rows = if text.trim_start().trim_start_matches('[').trim_start().starts_with('{') {
         of_json(text, columns)
     } else {
         of_csv(text, columns)
@@ -112,7 +112,15 @@ fn of_csv(text: &str, columns: &Columns<'_>) -> Result<Vec<Value>, RowsError> {
     let (header, records) = csv::table(text, lacking)?;
     let places = columns.places(header.line, &header.fields)?;
 
-    let rows = records.map(|record| {
+    // Exports that were joined have their header several times.
+    let is_header = |record: &Record<'_>| {
+        record
+            .fields
+            .iter()
+            .map(|field| field.trim_start_matches('\u{feff}'))
+            .eq(header.fields.iter().map(|it| &**it))
+    };
+    let rows = records.filter(|record| !record.as_ref().is_ok_and(is_header)).map(|record| {
         let Record { line, fields } = record?;
         if fields.iter().skip(header.fields.len()).any(|field| !field.trim().is_empty()) {
             return Err(RowsError::TooManyFields { line });
@@ -225,6 +233,7 @@ mod tests {
             ("n, city, zip\nBob, \"Paris, TX\",\n", &["city", "zip"], &["Paris, TX", ""]),
             ("n,password\nBob, a b \n", &["password"], &[" a b "]),
             ("Имя,Код\nАнна,7\n", &["имя", "Код"], &["Анна", "7"]),
+            ("[Draft] Items\nid,a\n1,x\n\u{feff}id,a\n2,y\n", &["id"], &["1", "2"]),
             ("ID,id\n1,2\n", &["id", "ID"], &["2", "1"]),
         ] {
             assert_eq!(cells(file.as_bytes(), names).expect("rows"), expected, "{file}");

@@ -3,6 +3,7 @@
 //! A part without placeholders is parsed once, and all requests share it.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -47,7 +48,7 @@ enum Part<T> {
 /// Where a value stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// It is a whole segment of a path.
+    /// It is a segment of a path, alone or with other values.
     Segment,
     /// Elsewhere in a path, or in a form.
     Encoded,
@@ -145,21 +146,29 @@ pub(super) fn follow(site: &Site, from: &str, link: &str) -> Result<Uri, Failure
 
 /// The placeholders that are a whole segment of a path, or its link.
 pub(super) fn segments(path: &[RequestPiece]) -> impl Iterator<Item = &RequestPiece> {
+    value_segments(path).filter(|places| places.len() == 1).map(|places| &path[places.start])
+}
+
+/// The places of the values that make up a segment of a path, or its link.
+fn value_segments(path: &[RequestPiece]) -> impl Iterator<Item = Range<usize>> {
     let text = |at: usize| match path.get(at) {
         Some(RequestPiece::Text(text)) => &**text,
         _ => "",
     };
-    let before_query = (0..path.len()).take_while(move |at| !text(*at).contains('?'));
-    let are_whole = before_query.filter(move |&at| {
-        at == 0
-            || text(at - 1).ends_with('/') && (at + 1 == path.len() || text(at + 1).starts_with(['/', '?']))
-    });
-    are_whole.map(|at| &path[at]).filter(|piece| matches!(piece, RequestPiece::Value(..)))
+    let is_value = |at: usize| matches!(path.get(at), Some(RequestPiece::Value(..)));
+    let before_query = (0..path.len()).take_while(move |at| !text(*at).contains(['?', '#']));
+
+    before_query.filter(move |&at| is_value(at) && (at == 0 || text(at - 1).ends_with('/'))).filter_map(
+        move |start| {
+            let end = (start..).find(|at| !is_value(*at))?;
+            (start == 0 || end == path.len() || text(end).starts_with(['/', '?', '#'])).then_some(start..end)
+        },
+    )
 }
 
 /// Any other value would lead to another path, also if it were percent-encoded (RFC 3986, section 6.2.2).
 pub(super) fn is_segment(value: &Value) -> bool {
-    *value != Value::Null && !matches!(&*text_of(value), "" | "." | "..")
+    *value != Value::Null && !matches!(text_of(value).trim(), "" | "." | "..")
 }
 
 fn all_in(place: Place, pieces: &[RequestPiece]) -> Vec<(RequestPiece, Place)> {
@@ -170,7 +179,9 @@ fn in_path(path: &[RequestPiece]) -> Vec<(RequestPiece, Place)> {
     let placed = path.iter().enumerate().map(|(at, piece)| match piece {
         RequestPiece::Text(text) => (RequestPiece::Text(encode_path(text)), Place::Plain),
         _ if at == 0 => (piece.clone(), Place::Plain),
-        _ if segments(path).any(|segment| std::ptr::eq(segment, piece)) => (piece.clone(), Place::Segment),
+        _ if value_segments(path).any(|places| places.start > 0 && places.contains(&at)) => {
+            (piece.clone(), Place::Segment)
+        }
         _ => (piece.clone(), Place::Encoded),
     });
     placed.collect()
@@ -216,17 +227,22 @@ impl<T: Clone> Part<T> {
 
 fn fill(pieces: &[(RequestPiece, Place)], values: &Values) -> Result<String, Failure> {
     let mut text = String::new();
-    for (piece, place) in pieces {
+    for (at, (piece, place)) in pieces.iter().enumerate() {
         match piece {
             RequestPiece::Text(plain) => text += plain,
             RequestPiece::Key => text += &values.drawn.key.to_string(),
             RequestPiece::Number => text += &values.drawn.number.to_string(),
             RequestPiece::Value(source, name) => {
                 let value = values.get(*source, name);
-                if *place == Place::Segment && !is_segment(value) {
+                text += &place.escape(value);
+
+                let ends_segment =
+                    *place == Place::Segment && pieces.get(at + 1).is_none_or(|next| next.1 != *place);
+                if ends_segment
+                    && (*value == Value::Null || matches!(text.rsplit('/').next(), Some("" | "." | "..")))
+                {
                     return Err(not_sent(&format!("`{name}` is empty or only dots")));
                 }
-                text += &place.escape(value);
             }
         }
     }

@@ -16,10 +16,10 @@ pub(super) struct Payoff {
     last: Option<Instant>,
     /// The last look since then.
     looked: Option<Instant>,
-    /// The length of the streak or of the attempt in messages, of which a turn counts at most [`COUNTED_MAX`].
+    /// The messages of the streak or of the attempt.
     messages: u32,
-    /// All messages of the streak.
-    delivered: u32,
+    /// Those of the streak, of which a turn counts at most [`COUNTED_MAX`].
+    counted: u32,
     /// How long the streak has lasted.
     streak: Duration,
     /// `None` while the loop sleeps between messages.
@@ -35,9 +35,10 @@ pub(super) struct Payoff {
 struct Attempt {
     /// The mean gap that messages must keep to.
     pace: Duration,
-    /// How far they are behind that pace, and how far they may be.
+    /// How far they are behind that pace.
     lag: Duration,
-    lag_max: Duration,
+    /// The messages of its streak for each one that was counted. Its lengths are so many times the usual ones.
+    scale: u32,
 }
 
 impl Payoff {
@@ -50,19 +51,19 @@ impl Payoff {
         let Some(last) = self.last.replace(now) else { return };
         let gap = now.saturating_duration_since(last);
         let Ok(messages @ ..=BATCH_MAX) = u32::try_from(messages) else { return self.start_over() };
-        self.messages += messages.min(COUNTED_MAX);
+        self.messages += messages;
 
-        if let Some(Attempt { pace, lag, lag_max }) = &mut self.attempt {
+        if let Some(Attempt { pace, lag, scale }) = &mut self.attempt {
             *lag = (*lag + gap).saturating_sub(*pace * messages);
-            if lag > lag_max || self.messages >= ATTEMPT_MESSAGES {
+            if *lag > *pace * LAG_MESSAGES * *scale || self.messages >= ATTEMPT_MESSAGES * *scale {
                 self.start_over();
             }
         } else if gap > GAP_MAX {
             self.start_over();
         } else {
             self.streak += gap;
-            self.delivered += messages;
-            if self.messages >= STREAK_MESSAGES {
+            self.counted += messages.min(COUNTED_MAX);
+            if self.counted >= STREAK_MESSAGES {
                 self.end_streak(may_spin);
             }
         }
@@ -81,14 +82,14 @@ impl Payoff {
     }
 
     fn end_streak(&mut self, may_spin: impl FnOnce() -> bool) {
-        let pace = self.streak / self.delivered * PACE_PERCENT / 100;
-        let lag_max = self.streak / self.messages * PACE_PERCENT / 100 * LAG_MESSAGES;
+        let pace = self.streak / self.messages * PACE_PERCENT / 100;
+        let scale = self.messages.div_ceil(self.counted);
         self.start_over();
 
         if self.pause > 0 {
             self.pause -= 1;
         } else if may_spin() {
-            self.attempt = Some(Attempt { pace, lag: Duration::ZERO, lag_max });
+            self.attempt = Some(Attempt { pace, lag: Duration::ZERO, scale });
         } else {
             self.pause = PAUSE_MAX;
         }
@@ -96,15 +97,15 @@ impl Payoff {
 
     /// Ends the streak or the attempt.
     fn start_over(&mut self) {
-        if self.attempt.take().is_some() {
-            self.backoff = match self.messages / PROOF_MESSAGES {
+        if let Some(Attempt { scale, .. }) = self.attempt.take() {
+            self.backoff = match self.messages / (PROOF_MESSAGES * scale) {
                 0 => (2 * self.backoff).clamp(1, PAUSE_MAX),
                 proofs => self.backoff >> proofs,
             };
             self.pause = self.backoff;
         }
         self.messages = 0;
-        self.delivered = 0;
+        self.counted = 0;
         self.streak = Duration::ZERO;
     }
 }
@@ -115,7 +116,7 @@ const GAP_MAX: Duration = Duration::from_micros(300);
 const STREAK_MESSAGES: u32 = 64;
 /// More messages than this in one turn end a streak or an attempt. A wake-up is a small part of their time.
 const BATCH_MAX: u32 = 64;
-/// A few turns give no steady mean, however many messages they have. So the lengths here count at most so many of each turn.
+/// A few turns give no steady mean, however many messages they have. So a streak counts at most so many of each turn.
 const COUNTED_MAX: u32 = 4;
 /// Spinning must shorten the gaps to this part. A node has to reach that alone, while its peer may still sleep.
 const PACE_PERCENT: u32 = 90;
@@ -215,7 +216,7 @@ mod tests {
             node.now += Duration::from_micros(3) * batch;
             node.payoff.delivered(node.now, batch as usize, || true);
         }
-        assert!(spun < 100_000 * 32 / 20, "{spun}");
+        assert!(spun < 100_000 * 32 / 100, "{spun}");
     }
 
     #[test]

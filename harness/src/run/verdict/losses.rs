@@ -69,9 +69,11 @@ fn could_show_loss(operations: &[&Operation], crashes: &[Duration]) -> bool {
 
     let Some(written) = uses.first_write_ended else { return false };
     crashes.iter().filter(|crash| **crash >= written).any(|crash| {
-        let later = || operations.iter().filter(|it| Duration::from_nanos(it.begun_ns) > *crash);
-        let overwrites = later().filter(|it| it.written.is_some() && it.end == End::Answered);
-        let overwritten_ns = overwrites.map(|it| it.ended_ns).min().unwrap_or(u64::MAX);
-        later().any(|it| it.shows > Shows::Nothing && it.begun_ns < overwritten_ns)
+        // In a simulation, several operations of a client may have one time. Then their order decides.
+        let later =
+            || operations.iter().zip(0..).filter(|(it, _)| Duration::from_nanos(it.begun_ns) > *crash);
+        let overwrites = later().filter(|(it, _)| it.written.is_some() && it.end == End::Answered);
+        let overwritten = overwrites.map(|(it, place)| (it.ended_ns, place)).min().unwrap_or((u64::MAX, 0));
+        later().any(|(it, place)| it.shows > Shows::Nothing && (it.begun_ns, place) < overwritten)
     })
 }

@@ -208,15 +208,21 @@ mod tests {
 
         // On a schedule, a loop that spins finds smaller batches more often.
         let mut node = Node::new();
-        let mut spun = 0;
-        for _ in 0..100_000 {
-            let spins = node.payoff.goes_on(node.now);
-            let batch = if spins { 8 } else { 32 };
-            spun += batch * u32::from(spins);
-            node.now += Duration::from_micros(3) * batch;
-            node.payoff.delivered(node.now, batch as usize, || true);
-        }
-        assert!(spun < 100_000 * 32 / 100, "{spun}");
+        let mut share_spun = |turns| {
+            let (mut spun, mut all) = (0, 0);
+            for _ in 0..turns {
+                let spins = node.payoff.goes_on(node.now);
+                let batch = if spins { 8 } else { 32 };
+                spun += batch * u32::from(spins);
+                all += batch;
+                node.now += Duration::from_micros(3) * batch;
+                node.payoff.delivered(node.now, batch as usize, || true);
+            }
+            f64::from(spun) / f64::from(all)
+        };
+        // The pauses grow to their full length first.
+        share_spun(50_000);
+        assert!(share_spun(100_000) < 0.01);
     }
 
     #[test]

@@ -212,10 +212,12 @@ within = "5s"
 fn an_audit_finds_a_lost_update_by_the_counts_of_a_load() {
     let folder = Folder::new();
     folder.write("counter.py", COUNTER);
-    for (mode, count, code, text) in [("locks", "8", 0, "6 <= 7 <= 8"), ("races", "2", 1, "2 <= 1 <= 2")] {
-        folder.write("it.toml", AUDITED.replace("MODE", mode).replace("COUNT", count));
-        assert_ends(&folder.regatta(["run", "it.toml"]), code, text);
-    }
+    let run = |mode: &str, count: &str, keys: &str| {
+        folder.write("it.toml", AUDITED.replace("MODE", mode).replace("COUNT", count) + keys);
+        folder.regatta(["run", "it.toml"])
+    };
+    assert_ends(&run("locks", "8", "run.contains = '6 <= 7 <= 8'"), 0, "1 expectation held");
+    assert_ends(&run("races", "2", ""), 1, "2 <= 1 <= 2");
 }
 
 #[test]

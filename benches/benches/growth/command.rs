@@ -94,7 +94,8 @@ fn recorded(count: u64, bytes: usize, code: i32) -> Prepared {
         if number % 2 == 0 { ("write", value.clone(), value) } else { ("read", value.clone(), value) }
     })?;
     let keys = "node = [{ name = 'n', cluster = false }]\nstep = [{ sleep = '5s' }]
-        process = [{ on = 'n', command = ['grep', '--line-buffered', '^', '{{project}}/history.jsonl'], history = 'jepsen' }]";
+        process = [{ on = 'n', command = ['grep', '--line-buffered', '^', '{{project}}/history.jsonl'], history = 'jepsen' }]
+        expect = [{ id = 'linearizable', history = 'jepsen' }]";
     Ok((simulated("run", keys)?.0, code))
 }
 

@@ -114,8 +114,10 @@ impl Witness {
         let mut log = self.open_files().expect("the disk works at a start");
         let limits = container_limits();
 
+        // Each look begins where the last one ended, so that a fault during the work on the files shows too.
+        let mut looked = (Instant::now(), transport.wall());
         for number in 0.. {
-            let (begun, wall_before) = (Instant::now(), transport.wall());
+            let begun = Instant::now();
             transport.send(number).await;
             while let Ok(ping) = timeout_at(begun + TICK, transport.receive()).await {
                 ping.into_iter().for_each(|ping| self.handle_ping(ping, &transport));
@@ -125,8 +127,10 @@ impl Witness {
             self.slow_ticks = if begun.elapsed() > 4 * TICK { self.slow_ticks + 1 } else { 0 };
             self.note("silence", !self.numbers.is_empty() && self.silent_ticks * TICK > LONG);
             self.note("slowed", self.slow_ticks >= 10);
-            self.note("stood-still", begun.elapsed() > LONG);
-            self.note("clock-jumped", transport.wall() > wall_before + Duration::from_secs(3_000));
+
+            let (before, wall_before) = std::mem::replace(&mut looked, (Instant::now(), transport.wall()));
+            self.note("stood-still", looked.0 - before > LONG);
+            self.note("clock-jumped", looked.1 > wall_before + Duration::from_secs(3_000));
 
             if number % 50 == 49 {
                 self.note("no-room", log.write_all(&[1; 4_096]).is_err());

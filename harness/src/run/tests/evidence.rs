@@ -34,7 +34,7 @@ async fn perform(client: Client, input: RegisterInput<u64>) -> Result<Reply<u64>
         std::future::pending::<()>().await;
     }
     if earlier >= client.setup.number("answers", u64::MAX)
-        || earlier % client.setup.number("answers_one_in", 1) > 0
+        || !earlier.is_multiple_of(client.setup.number("answers_one_in", 1))
     {
         return Err(Failure::NoEffect("503".to_owned()));
     }

@@ -124,7 +124,7 @@ fn parse_date(text: &str) -> Option<OffsetDateTime> {
     };
 
     let date =
-        Date::from_calendar_date(year, Month::January.nth_next(month as u8), day.parse().ok()?).ok()?;
+        Date::from_calendar_date(year, Month::try_from(month as u8 + 1).ok()?, day.parse().ok()?).ok()?;
     Some(date.with_hms(clock.next()??, clock.next()??, clock.next()??).ok()?.assume_utc())
 }
 

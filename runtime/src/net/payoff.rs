@@ -209,7 +209,8 @@ mod tests {
         // On a schedule, a loop that spins finds smaller batches more often.
         let mut node = Node::new();
         let mut share_spun = |turns| {
-            let (mut spun, mut all) = (0, 0);
+            let mut spun = 0;
+            let mut all = 0;
             for _ in 0..turns {
                 let spins = node.payoff.goes_on(node.now);
                 let batch = if spins { 8 } else { 32 };

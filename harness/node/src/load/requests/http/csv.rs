@@ -135,6 +135,8 @@ impl<'a> Iterator for Records<'a> {
         while !self.rest.is_empty() {
             match self.record() {
                 Ok(record) if record.fields.iter().all(|field| field.trim().is_empty()) => {}
+                // The end of a block of code, in a table that was pasted from Markdown.
+                Ok(record) if record.fields == ["```"] => {}
                 Ok(record) => return Some(Ok(record)),
                 Err(error) => {
                     self.rest = "";

@@ -79,11 +79,10 @@ fn parse(source: &Source, columns: &Columns<'_>) -> Result<Vec<Value>, RowsError
     }
 
     let text = source.text();
-    let rows = if text.trim_start().trim_start_matches('[').trim_start().starts_with('{') {
-        of_json(text, columns)
-    } else {
-        of_csv(text, columns)
-    }?;
+    // Below a comment, JSON Lines must get its own message, and not that of CSV.
+    let is_json = text.trim_start().trim_start_matches('[').trim_start().starts_with('{')
+        || text.lines().nth(1).is_some_and(|second| second.starts_with("{\""));
+    let rows = if is_json { of_json(text, columns) } else { of_csv(text, columns) }?;
     if rows.is_empty() {
         return Err(RowsError::Empty);
     }
@@ -234,6 +233,7 @@ mod tests {
             ("n,password\nBob, a b \n", &["password"], &[" a b "]),
             ("Имя,Код\nАнна,7\n", &["имя", "Код"], &["Анна", "7"]),
             ("[Draft] Items\nid,a\n1,x\n\u{feff}id,a\n2,y\n", &["id"], &["1", "2"]),
+            ("```csv\nid,a\n1,x\n```\n", &["id"], &["1"]),
             ("ID,id\n1,2\n", &["id", "ID"], &["2", "1"]),
         ] {
             assert_eq!(cells(file.as_bytes(), names).expect("rows"), expected, "{file}");
@@ -254,6 +254,7 @@ mod tests {
             (b"ann,secret\nbob,secret", "exactly one column `Full_Name`"),
             (b"Full Name,Full_Name\na,b", "exactly one column"),
             (b"{\"Full Name\": 1}\n\"secret\"", "line 2 is no JSON object"),
+            (b"// secret\n{\"Full Name\": 1}", "line 1 is no JSON object"),
             (b"Full Name\n", "no rows"),
         ] {
             let error = cells(file, &["Full_Name"]).expect_err(message).to_string();

@@ -72,10 +72,15 @@ fn a_hang_fails_a_run_and_makes_a_short_one_invalid() {
 }
 
 #[test]
-fn a_kind_of_operation_that_never_recovers_fails_and_a_short_run_cannot_tell() {
+fn a_kind_of_operation_that_never_recovers_fails_and_a_short_calm_cannot_tell() {
     let file = |keys: &str| store("read-only", &format!("{keys}\n{CRASH}")) + &client("sound");
-    ends(&file("calm = '15s'"), RUN, FAIL, &["the service does not recover: no `write` was answered"]);
-    ends(&file(""), RUN, INVALID, &["has not shown that the service recovers", "`calm`"]);
+    ends(&file(""), RUN, FAIL, &["the service does not recover: no `write` was answered"]);
+    ends(&file("calm = '1s'"), RUN, INVALID, &["has not shown that the service recovers", "`calm`"]);
+}
+
+#[test]
+fn a_run_waits_for_a_sound_store_that_is_still_recovering_after_the_last_step() {
+    ends(&(store("recovers-slowly", CRASH) + &client("sound")), RUN, PASS, &["1 fault hit 1 node"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::run::verdict::{awaits_recovery, failed_service, is_judged, time_to_recover};
+use crate::run::verdict::{awaits_recovery, failed_service, is_judged, is_recovery_undecided, time_to_recover};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
 /// timeout.
@@ -70,6 +70,13 @@ impl ScenarioRunner {
             }
         };
         let _late = timeout(within, holds).await;
+    }
+
+    /// A file without `calm` may end its steps while a correct service is still recovering, as in a second election.
+    pub(super) async fn recovery_is_decided(&self) {
+        while is_recovery_undecided(&self.session) {
+            sleep(LOOK_FOR_ANSWERS_EVERY).await;
+        }
     }
 
     /// A loop of crashes shows only after several restarts, which can take longer than all else that is awaited.

@@ -209,6 +209,9 @@ impl ScenarioRunner {
             self.stops.during(self.run_expected_commands()).await;
             self.stops.during(self.probe_loads()).await;
         }
+        if scenario.calm.is_none() && !has_failed() {
+            self.stops.during(self.recovery_is_decided()).await;
+        }
     }
 
     /// Stops all nodes. What they leave is a finding if the run has `passed` so far.

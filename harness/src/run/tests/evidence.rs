@@ -405,12 +405,11 @@ fn each_kind_of_operation_must_recover_unless_it_may_be_refused() {
     for kind in ["read", "write"] {
         let file = clients(&[&format!("loses = '{kind}'")], steps, JUDGED);
         let unanswered = format!("no `{kind}` was answered in");
-        lacks_evidence(&file, &format!("has not shown that the service recovers: {unanswered}"));
-        ends(
-            &format!("calm = '20s'\nsettled_for = '1s'\n{file}"),
-            Outcome::Fail,
-            &["does not recover", &unanswered],
-        );
+        let hasty = format!("calm = '1s'\n{file}");
+        lacks_evidence(&hasty, &format!("has not shown that the service recovers: {unanswered}"));
+        for keys in ["", "calm = '20s'\nsettled_for = '1s'"] {
+            ends(&format!("{keys}\n{file}"), Outcome::Fail, &["does not recover", &unanswered]);
+        }
     }
     is_clean(&clients(&[""], steps, JUDGED));
     is_clean(&clients(&[""], steps, JUDGED).replace("user", "taker"));

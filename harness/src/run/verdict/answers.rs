@@ -55,18 +55,35 @@ pub(super) fn judge(session: &Session, clients: &Clients<'_>, troubles: &Trouble
 
 /// Whether the clients keep trying a kind of operation that has not been answered since the last trouble.
 pub(crate) fn awaits_recovery(session: &Session) -> bool {
-    if super::implied::clients(&session.scenario, &session.options.behaviours).next().is_none() {
+    is_any_streak(session, |demand, streak| {
+        !streak.has_recovered && demand.clients.until.saturating_sub(streak.time.end) < RECOVERS_WITHIN
+    })
+}
+
+/// Whether an outage after a trouble would leave a gap if the run ended now, and more time would close it.
+pub(crate) fn is_recovery_undecided(session: &Session) -> bool {
+    // An attempt that ends after the time to recover decides.
+    session.points.now() < Troubles::of(session).recovered().saturating_add(LONG_WAIT)
+        && is_any_streak(session, |demand, streak| match demand.judge_streak(streak) {
+            _ if demand.clients.until.saturating_sub(streak.time.end) >= LONG_WAIT => false,
+            Some(Shortfall { failure, .. }) => failure.is_none(),
+            // The clients go on until the verdict, so a short outage may yet become a gap.
+            None => streak.scope == Scope::All && streak.time.start + MOMENT / 2 <= streak.time.end,
+        })
+}
+
+/// Whether no trouble is in force, and a streak of the history so far is such.
+fn is_any_streak(session: &Session, is_such: impl Fn(&Demand<'_>, &Streak<'_>) -> bool) -> bool {
+    let troubles = Troubles::of(session);
+    let has_clients = super::implied::clients(&session.scenario, &session.options.behaviours).next().is_some();
+    if !has_clients || troubles.in_force().is_some() {
         return false;
     }
+
     let now = session.points.now();
     let history = collect_history(session, now);
     let clients = Clients::new(session, history.of_clients(), now);
-    let troubles = Troubles::of(session);
-
-    let is_recent = |streak: Streak<'_>| now.saturating_sub(streak.time.end) < RECOVERS_WITHIN;
-    troubles.in_force().is_none()
-        && Demand::all(session, &clients, &troubles)
-            .any(|demand| demand.streaks().filter(|streak| !streak.has_recovered).any(is_recent))
+    Demand::all(session, &clients, &troubles).any(|demand| demand.streaks().any(|it| is_such(&demand, &it)))
 }
 
 /// The answers that the clients of one checker must get.

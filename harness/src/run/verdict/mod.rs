@@ -28,7 +28,7 @@ pub(super) mod timeline;
 mod troubles;
 mod undone;
 
-pub(crate) use answers::awaits_recovery;
+pub(crate) use answers::{awaits_recovery, is_recovery_undecided};
 pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;

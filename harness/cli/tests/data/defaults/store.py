@@ -3,6 +3,7 @@
 import os
 import signal
 import sys
+import time
 from http.server import BaseHTTPRequestHandler
 from itertools import count
 from pathlib import Path
@@ -50,6 +51,8 @@ class Store(BaseHTTPRequestHandler):
 if BUG == "forgets":
     for stored in FOLDER.glob("value-*"):
         stored.unlink()
+if BUG == "recovers-slowly" and IS_RESTART:
+    time.sleep(5)
 Path("started").touch()
 sync()
 

@@ -98,6 +98,7 @@ pub(crate) fn check_worded<M: Model>(
         keys.entry(model.key(&operation.input)).or_default().push(operation);
     }
 
+    let blind = without_evidence(model, keys.values());
     let mut steps_max = steps_max;
     let mut undecided = None;
     for (key, operations) in keys {
@@ -130,7 +131,20 @@ pub(crate) fn check_worded<M: Model>(
             }
         }
     }
-    undecided.map_or(Verdict::Linearizable, Verdict::Unknown)
+    undecided.or(blind).map_or(Verdict::Linearizable, Verdict::Unknown)
+}
+
+/// Says so if the operations of no key could have shown a fault.
+fn without_evidence<'a, M: Model<Input: 'a, Output: 'a>>(
+    model: &M,
+    keys: impl Iterator<Item = &'a Vec<&'a Operation<M::Input, M::Output>>>,
+) -> Option<Undecided> {
+    let mut why = None;
+    for operations in keys {
+        let observed = Vec::from_iter(operations.iter().map(|it| (&it.input, it.output())));
+        why = Some(model.lacks_evidence(&observed)?);
+    }
+    why.map(|why| Undecided::NoEvidence(why.to_owned()))
 }
 
 fn shortcut<M: Model>(model: &M, operations: &[&Operation<M::Input, M::Output>]) -> Shortcut {

@@ -79,6 +79,15 @@ pub trait Model {
         Shortcut::Undecided
     }
 
+    /// Why the `operations` of one key could not have shown a fault, if a built-in model can tell.
+    #[doc(hidden)]
+    fn lacks_evidence(
+        &self,
+        _operations: &[Observed<'_, Self::Input, Self::Output>],
+    ) -> Option<&'static str> {
+        None
+    }
+
     /// This model once for each key. Operations with different keys do not affect each other.
     fn by_key<K: Debug, F: Fn(&Self::Input) -> K>(self, key: F) -> ByKey<Self, F>
     where

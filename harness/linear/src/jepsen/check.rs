@@ -1,6 +1,6 @@
 //! The verdict on a log: its model is chosen, and a violation is told in the log's own values.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 use regatta_text::diagnostic::Problem;
@@ -12,12 +12,10 @@ use super::operations::{Event, events, history};
 use super::options::{ModelName, Options};
 use super::written::{Notation, Written};
 use crate::anomaly::Anomalies;
-use crate::check::{Undecided, Verdict, check_worded};
+use crate::check::{Verdict, check_worded};
 use crate::history::{History, Operation};
 use crate::violation::{Explanation, Wording, short};
-use crate::{
-    Bank, Counter, KeyValue, Keyed, ListAppend, Lock, LockInput, Model, Property, Queue, Register, Reply, Set,
-};
+use crate::{Bank, Counter, KeyValue, Keyed, ListAppend, Lock, Model, Property, Queue, Register, Reply, Set};
 
 impl Log {
     /// Checks the operations of the clients against a built-in model.
@@ -73,13 +71,7 @@ fn judge(events: &[Event<'_>], model: ModelName, options: &Options) -> Result<Ve
         ),
         ModelName::Lock => {
             let state = |is_held: &bool| if *is_held { "held" } else { "free" }.to_owned();
-            match search_each_key(Lock, events, Event::lock_input, |_| (), &state, steps_max)? {
-                Verdict::Linearizable if !is_acquired_again(events)? => {
-                    let why = "no lock was acquired twice; let the clients take turns";
-                    Ok(Verdict::Unknown(Undecided::NoEvidence(why.to_owned())))
-                }
-                verdict => Ok(verdict),
-            }
+            search_each_key(Lock, events, Event::lock_input, |_| (), &state, steps_max)
         }
         ModelName::KeyValue => {
             let history =
@@ -105,15 +97,6 @@ fn judge(events: &[Event<'_>], model: ModelName, options: &Options) -> Result<Ve
                 .judge_within(&history, steps_max))
         }
     }
-}
-
-/// Whether any lock was acquired twice. Only then can a history show two holders.
-fn is_acquired_again(events: &[Event<'_>]) -> Result<bool, Problem> {
-    let history = history(events, |event| Ok((event.key, event.lock_input()?)), |_| Ok(()))?;
-    let mut acquired = BTreeSet::new();
-    let mut answered = history.operations.iter().filter(|operation| operation.output().is_some());
-    Ok(answered
-        .any(|operation| operation.input.1 == LockInput::Acquire && !acquired.insert(operation.input.0)))
 }
 
 /// Refuses a history whose lines have this verdict, if the order of their times has another.

@@ -65,6 +65,10 @@ impl<M: Model, K: Debug, F: Fn(&M::Input) -> K> Model for ByKey<M, F> {
     fn shortcut(&self, operations: &[Timed<'_, M::Input, M::Output>]) -> Shortcut {
         self.model.shortcut(operations)
     }
+
+    fn lacks_evidence(&self, operations: &[Observed<'_, M::Input, M::Output>]) -> Option<&'static str> {
+        self.model.lacks_evidence(operations)
+    }
 }
 
 impl<M: Model> Model for Keyed<M> {
@@ -94,8 +98,7 @@ impl<M: Model> Model for Keyed<M> {
     }
 
     fn unseen(&self, operations: &[Observed<'_, Self::Input, M::Output>]) -> Vec<usize> {
-        let inner: Vec<_> = operations.iter().map(|((_, input), output)| (input, *output)).collect();
-        self.0.unseen(&inner)
+        self.0.unseen(&without_keys(operations))
     }
 
     fn size(&self, state: &M::State) -> usize {
@@ -111,6 +114,14 @@ impl<M: Model> Model for Keyed<M> {
         });
         self.0.shortcut(&inner.collect::<Vec<_>>())
     }
+
+    fn lacks_evidence(&self, operations: &[Observed<'_, Self::Input, M::Output>]) -> Option<&'static str> {
+        self.0.lacks_evidence(&without_keys(operations))
+    }
+}
+
+fn without_keys<'a, I, O>(operations: &[Observed<'a, (String, I), O>]) -> Vec<Observed<'a, I, O>> {
+    operations.iter().map(|((_, input), output)| (input, *output)).collect()
 }
 
 /// A key together with that of the inner model, if that has keys too.

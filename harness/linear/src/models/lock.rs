@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Reply, fits};
-use crate::model::Model;
+use crate::model::{Model, Observed};
 
 /// A lock that is free at first. It has no owner, so any client may release it. Its state is whether it is held.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,5 +37,32 @@ impl Model for Lock {
         let next = *input == LockInput::Acquire;
         let right = if next == *is_held { Reply::Mismatch } else { Reply::Done };
         fits(output, &right).then_some(next)
+    }
+
+    /// Only a second attempt can show two holders.
+    fn lacks_evidence(&self, operations: &[Observed<'_, LockInput, Reply<()>>]) -> Option<&'static str> {
+        let attempts = operations.iter().filter(|it| matches!(it, (LockInput::Acquire, Some(_))));
+        (attempts.count() < 2).then_some("no lock was acquired twice; let the clients take turns")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{History, Keyed, Undecided, Verdict, check};
+
+    #[test]
+    fn a_history_shows_nothing_until_one_lock_is_asked_for_twice() {
+        let mut history = History::new();
+        let mut acquire = |key: &str, reply| {
+            let operation = history.invoke("ann", (key.to_owned(), LockInput::Acquire));
+            history.answer(operation, reply);
+            check(&Keyed(Lock), &history)
+        };
+
+        for key in ["x", "y"] {
+            assert!(matches!(acquire(key, Reply::Done), Verdict::Unknown(Undecided::NoEvidence(_))));
+        }
+        assert!(matches!(acquire("y", Reply::Mismatch), Verdict::Linearizable));
     }
 }

@@ -135,8 +135,21 @@ impl Plan {
         notes
     }
 
+    /// A scenario with a paired gate that can block, and that no tier reads. The tier `exact` reports a file that is wrong.
+    fn unreached_gate(&self, vocabulary: &Vocabulary) -> Option<PathBuf> {
+        let is_compared = |file: &Path| {
+            self.comparisons().iter().any(|(_, it)| it.canonicalize().ok() == file.canonicalize().ok())
+        };
+        let blocks = |gate: &Gate| gate.rule != GateRule::Exact && gate.level == Level::Block;
+        let has_gate = |file: &Path| {
+            let cells = scenario::load(file, vocabulary).unwrap_or_default();
+            cells.iter().flat_map(|cell| &cell.gates).any(blocks)
+        };
+        scenario::discover(&self.paths).ok()?.into_iter().find(|file| !is_compared(file) && has_gate(file))
+    }
+
     /// Refuses a plan that would leave out a comparison that it asks for, or that its base makes.
-    fn check(&self) -> Result<(), Error> {
+    fn check(&self, vocabulary: &Vocabulary) -> Result<(), Error> {
         if let Some(base) = self.base.as_ref().filter(|_| self.tiers.is_empty()) {
             for (tier, file) in self.comparisons() {
                 if !self.runs(tier) && text_at(base, file).is_some() {
@@ -152,6 +165,16 @@ impl Plan {
 
         let compares_builds = self.runs(Tier::Counts) || self.runs(Tier::Paired);
         let names_scenario = self.method.counts.is_some() || self.method.paired.is_some();
+        let takes_defaults = self.base.is_some() && self.tiers.is_empty() && !names_scenario;
+        if takes_defaults && let Some(file) = self.unreached_gate(vocabulary) {
+            let file = name_text(&file);
+            return Err(format!(
+                "{file} has a paired gate that would not be compared; compare it with --paired {file}, or leave it \
+                 out with --tiers"
+            )
+            .into());
+        }
+
         let why = match self.base {
             None if compares_builds || (names_scenario && self.tiers.is_empty()) => {
                 "the tiers `counts` and `paired` compare two builds; name the other one with --base REV"
@@ -205,7 +228,7 @@ pub fn run_within(
 ) -> Result<(GateResult, Option<Profile>), Error> {
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
-    plan.check()?;
+    plan.check(&suite.info.vocabulary)?;
     if counts && let Ok(cells) = scenario::load(plan.method.counts(), &suite.info.vocabulary) {
         check_no_url(&cells)?;
     }

@@ -106,6 +106,13 @@ fn a_harmless_change_passes() {
 }
 
 #[test]
+fn a_gate_in_a_file_that_no_tier_reads_is_refused() {
+    let folder = repository(SCENARIO, &[TIME]);
+    folder.write("scenarios/load/memory.toml", format!("{SCENARIO}[[gate]]\n{MEMORY}"));
+    assert_ends(&gate(&folder), 64, &["compare it with --paired scenarios/load/memory.toml"]);
+}
+
+#[test]
 fn a_program_that_takes_more_memory_is_a_regression() {
     let folder = repository(SCENARIO, &[MEMORY]);
     folder.write("settings", "ms=20 mib=60");

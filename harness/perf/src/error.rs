@@ -97,6 +97,8 @@ pub enum TrialError {
         outcome: String,
         /// Its findings.
         detail: String,
+        /// Whether it is invalid because the harness could not keep up, as on a busy machine.
+        harness_was_late: bool,
     },
     /// The program printed no results. Most likely it is too old for the scenario.
     #[error("the program printed no results (exit code {code}): {detail}")]
@@ -154,8 +156,11 @@ mod tests {
 
     #[test]
     fn a_trial_without_figures_has_the_exit_code_of_its_cause() {
-        let failed =
-            |outcome: &str| TrialError::Failed { outcome: outcome.to_owned(), detail: String::new() };
+        let failed = |outcome: &str| TrialError::Failed {
+            outcome: outcome.to_owned(),
+            detail: String::new(),
+            harness_was_late: false,
+        };
         let silent = |code: &str| TrialError::NoResults { code: code.to_owned(), detail: String::new() };
         for (cause, code) in [
             (failed("fail"), exit::EXPECTATION_FAILED),

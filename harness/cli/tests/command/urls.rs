@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
+use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
@@ -52,6 +53,20 @@ pub(crate) fn all_text(path: &Path) -> String {
         Ok(entries) => entries.map(|entry| all_text(&entry.expect("an entry").path())).collect(),
         Err(_) => String::from_utf8_lossy(&fs::read(path).expect("a file")).into_owned(),
     }
+}
+
+#[test]
+fn a_lack_of_files_is_not_booked_to_the_service() {
+    let (url, _lines) = server();
+    let folder = Folder::new();
+    folder.write("it.toml", scenario("in_flight = 100\nduration = '300ms'", &format!("url = '{url}'")));
+
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -n 64; exec \"$0\" run it.toml", env!("CARGO_BIN_EXE_regatta")]);
+    let output = command.current_dir(folder.path()).output().expect("the command starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let why = "the figures would blame the service: the client has too many open files";
+    assert!(output.status.code() == Some(2) && text.contains(why), "{output:?}");
 }
 
 #[test]

@@ -59,6 +59,13 @@ pub enum EventKind {
         /// Its index in the scenario.
         load: usize,
     },
+    /// A server refused a connection, so a load asked another one. Each sender records only the first such refusal.
+    LoadRefused {
+        /// The id of the load.
+        load: String,
+        /// The server, as a report names it.
+        server: String,
+    },
     /// A node started or ended.
     Node {
         /// The node.

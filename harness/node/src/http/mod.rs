@@ -3,6 +3,7 @@
 mod connection;
 mod endpoint;
 mod events;
+mod hindrance;
 mod pool;
 mod request;
 mod response;
@@ -15,8 +16,9 @@ mod tls;
 pub(crate) use connection::Outgoing;
 pub(crate) use endpoint::Endpoint;
 pub use events::{Event, Events};
+pub(crate) use hindrance::{ClientLimit, Hindrance, ON_HINDRANCE, OnHindrance};
 pub use pool::{Answer, Pool};
-pub(crate) use pool::{BodyUse, CLIENT_LIMITS, ON_HINDRANCE, OnHindrance, Reply};
+pub(crate) use pool::{BodyUse, Reply};
 pub use request::Request;
 pub(crate) use request::{encode_path, set_length};
 pub(crate) use response::BODY_BYTES_MAX;

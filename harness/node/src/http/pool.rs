@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::connection::{Connection, Outgoing};
 use super::endpoint::Endpoint;
+use super::hindrance::{ClientLimit, Hindrance, ON_HINDRANCE, reason, why_passed_over};
 use super::request::Request;
 use super::response::Response;
 use super::server::{Attempt, Server};
@@ -62,14 +63,6 @@ pub(crate) struct Reply {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
-}
-
-/// Gets the address of a server whose request did not take the straight way, and words about that server that say why.
-pub(crate) type OnHindrance = Arc<dyn Fn(SocketAddr, &str) + Send + Sync>;
-
-tokio::task_local! {
-    /// A load sets this around each request, so it also hears of a pool that a function of the suite has made.
-    pub(crate) static ON_HINDRANCE: OnHindrance;
 }
 
 /// What becomes of the body of a response.
@@ -125,8 +118,7 @@ impl Pool {
         let begun = Instant::now();
         let idle = connection.idle_since.map(|since| begun - since);
         if idle.is_none() && self.opened.fetch_add(1, Relaxed) >= OPENED_MANY {
-            let what = "needed yet another connection, which slows the client as its ports run low";
-            let _outside_a_load = ON_HINDRANCE.try_with(|count| count(server.address, what));
+            Hindrance::ManyConnections.report(server.address);
         }
         let mut response = match Response::fetch(connection, outgoing).await {
             Ok(response) => {
@@ -141,7 +133,7 @@ impl Pool {
 
                 // A server that takes no new connection has failed after all.
                 let connection = server.attempt().opening.await.map_err(|_| failure)?;
-                count(server.address, "closed an idle connection, so a request was sent again");
+                count(server.address, Hindrance::SentAgain);
                 Response::fetch(connection, again()?).await?
             }
         };
@@ -186,8 +178,13 @@ impl Pool {
             };
             match result {
                 Ok(connection) => break (server, connection),
-                Err(error) if attempts.is_empty() && !has_more => return Err(error),
-                Err(error) if server.address == meant.address => why_not_meant = Some(reason(&error)),
+                Err(error) if attempts.is_empty() && !has_more => {
+                    if let Some(limit) = ClientLimit::of(&error) {
+                        Hindrance::Limited(limit).report(meant.address);
+                    }
+                    return Err(error);
+                }
+                Err(error) if server.address == meant.address => why_not_meant = Some(error),
                 Err(_) => {}
             }
         };
@@ -196,10 +193,8 @@ impl Pool {
             server.handle_abandoned(attempt);
         }
         if server.address != meant.address {
-            let why = why_not_meant.as_deref().unwrap_or("no connection in time");
-            meant.handle_passed_over(why);
-            let _outside_a_load =
-                ON_HINDRANCE.try_with(|count| count(meant.address, &format!("was passed over: {why}")));
+            meant.handle_passed_over(&why_passed_over(why_not_meant.as_ref()));
+            Hindrance::PassedOver(why_not_meant.as_ref()).report(meant.address);
         }
         Ok((server, connection))
     }
@@ -228,24 +223,7 @@ fn keep_alive_timeout(header: &HeaderValue) -> Option<Duration> {
     seconds.parse().ok().map(Duration::from_secs)
 }
 
-/// Why there is no connection. The kind of an error would not do, because many errors have the kind "uncategorized".
-pub(super) fn reason(error: &io::Error) -> String {
-    match error.raw_os_error() {
-        Some(libc::EMFILE | libc::ENFILE) => return NO_FILES.to_owned(),
-        Some(libc::EADDRNOTAVAIL) => return NO_PORTS.to_owned(),
-        _ => {}
-    }
-    // The number differs between systems.
-    let text = error.to_string().to_lowercase();
-    text.split_once(" (os error").map_or(&*text, |(words, _)| words).to_owned()
-}
-
 static KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 
 /// A closed connection can hold its port for a minute. Linux has 28,000 ports, and searches long for one once half are taken.
 const OPENED_MANY: usize = 14_000;
-
-/// The reasons for a missing connection that lie with the client.
-pub(crate) const CLIENT_LIMITS: [&str; 2] = [NO_FILES, NO_PORTS];
-const NO_FILES: &str = "the client has too many open files; raise `ulimit -n`";
-const NO_PORTS: &str = "the client has run out of ports; keep connections open, or send from more nodes";

@@ -161,7 +161,7 @@ fn an_error_without_a_kind_is_named() {
         (libc::EADDRNOTAVAIL, "run out of ports"),
         (libc::ENOBUFS, "no buffer space"),
     ] {
-        let reason = super::pool::reason(&io::Error::from_raw_os_error(number));
+        let reason = super::hindrance::reason(&io::Error::from_raw_os_error(number));
         assert!(reason.contains(words), "{reason}");
     }
 }

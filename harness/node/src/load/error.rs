@@ -3,13 +3,14 @@
 use std::io;
 use std::time::Duration;
 
-use regatta_scenario::document::{Failures, GENERATOR_LATE, time_text};
+use regatta_scenario::document::{Failures, time_text};
 use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
 
 use super::requests::RowsError;
 use super::source::REPLY_WITHIN;
+use crate::http::ClientLimit;
 
 /// Why a load has no figures: the run proves nothing about speed.
 #[derive(Debug, Error)]
@@ -48,7 +49,7 @@ pub(crate) enum LoadError {
     TooMany(f64),
     /// The load generator was late, so the figures would show its own stall.
     #[error(
-        "{GENERATOR_LATE}: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
+        "the load generator was late: {:.1} % of the requests left more than {} after they were due, the worst {}; the \
          figures would describe the generator and not the system; stop other work on this machine, lower the rate, or \
          measure without a schedule: `model = \"closed\"` in a file, or `--saturation` for a URL that you may overload",
         share * 100.0,
@@ -74,7 +75,7 @@ pub(crate) enum LoadError {
     #[error(
         "{count} requests have failed in the load generator, and the figures would blame the service: {limit}"
     )]
-    ClientLimit { count: u64, limit: &'static str },
+    ClientLimit { count: u64, limit: ClientLimit },
     /// The load generator's thread could not be started.
     #[error("the load generator could not be started: {0}")]
     Generator(#[source] io::Error),

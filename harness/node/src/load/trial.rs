@@ -12,9 +12,9 @@ use super::combine::sum;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
-use super::requests::CHECKS_BEHIND;
+use super::requests::Hindered;
 use super::tail::Tail;
-use crate::http::CLIENT_LIMITS;
+use crate::http::ClientLimit;
 
 /// The share of its time for which a closed load may wait for checks.
 const WAIT_SHARE_MAX: f64 = 0.1;
@@ -36,6 +36,8 @@ pub(super) struct Trial {
     pub(super) failures: Failures,
     /// What the generator did to requests through a client, warm-up included.
     pub(super) hindrances: Hindrances,
+    /// See [`Hindered::limited`].
+    pub(super) limited: Option<(ClientLimit, u64)>,
     /// Replies of the whole time, warm-up included: what costs are divided by.
     pub(super) handled: u64,
     /// Of an open load: how late the generator was with each request, in nanoseconds.
@@ -64,6 +66,7 @@ impl Trial {
             named: RequestTimes::default(),
             failures: Failures::default(),
             hindrances: Hindrances::default(),
+            limited: None,
             handled: 0,
             late: None,
             undelayed: None,
@@ -96,7 +99,14 @@ impl Trial {
         self.named.add_all(&other.named);
         self.failures.add_all(&other.failures);
         self.hindrances.add_all(&other.hindrances);
+        if let Some((limit, count)) = other.limited {
+            self.limited.get_or_insert((limit, 0)).1 += count;
+        }
         self.handled += other.handled;
+    }
+
+    pub(super) fn set_hindered(&mut self, hindered: Hindered) {
+        Hindered { hindrances: self.hindrances, limited: self.limited } = hindered;
     }
 
     /// Computes rate and percentiles.
@@ -145,14 +155,7 @@ impl Trial {
 
     /// Checks that no request has failed for a lack of ports, files or time for checks. Such a loss is not the service's.
     pub(super) fn check_client(&self) -> Result<(), LoadError> {
-        for (kind, count) in self.failures.by_count() {
-            if let Some(limit) =
-                CLIENT_LIMITS.into_iter().chain([CHECKS_BEHIND]).find(|limit| kind.contains(limit))
-            {
-                return Err(LoadError::ClientLimit { count, limit });
-            }
-        }
-        Ok(())
+        self.limited.map_or(Ok(()), |(limit, count)| Err(LoadError::ClientLimit { count, limit }))
     }
 
     /// Checks that a closed load had its requests in flight, and not waiting for the generator.
@@ -179,7 +182,10 @@ pub(super) fn best(load: &Load, trials: &[Trial]) -> Result<Figures, LoadError> 
     };
     let mut best = trials.iter().max_by(order).ok_or(LoadError::Nothing)?.clone();
     best.failures = Failures::default();
-    trials.iter().for_each(|trial| best.failures.add_all(&trial.failures));
+    for trial in trials {
+        trial.check_client()?;
+        best.failures.add_all(&trial.failures);
+    }
 
     let mut figures = best.report(load, trials)?;
     if !best.holds(goal) {

@@ -30,6 +30,8 @@ pub enum Cause {
     Timeout,
     /// The node ended before it replied.
     Gone,
+    /// The load generator could not keep up.
+    Late,
     /// Anything else.
     Other,
 }
@@ -58,7 +60,11 @@ impl NodeError {
 
 impl From<LoadError> for NodeError {
     fn from(error: LoadError) -> Self {
-        let cause = if matches!(error, LoadError::Input(_)) { Cause::Refused } else { Cause::Other };
+        let cause = match error {
+            LoadError::Input(_) => Cause::Refused,
+            LoadError::Late { .. } => Cause::Late,
+            _ => Cause::Other,
+        };
         Self::with_cause(cause, error)
     }
 }
@@ -71,7 +77,7 @@ impl Cause {
             Self::NoProc => "no-proc",
             Self::NoConnection => "no-connection",
             Self::Timeout => "timeout",
-            Self::Gone | Self::Other => "failed",
+            Self::Gone | Self::Late | Self::Other => "failed",
         }
     }
 }

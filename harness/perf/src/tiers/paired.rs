@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use regatta_scenario::document::{GENERATOR_LATE, Outcome, SWITCH_BUSY, lost};
+use regatta_scenario::document::lost;
 use regatta_scenario::model::Level;
 use regatta_scenario::random::Random;
 use regatta_text::{name_text, plural};
@@ -266,7 +266,8 @@ impl Blocks {
     /// Why the blocks that have figures cannot show that the head is good.
     fn doubt(&self) -> Option<String> {
         // To repeat such a block until it passes would hide a build that is sometimes wrong, hangs or crashes.
-        match self.failures.iter().find(|failure| !is_of_harness(failure)) {
+        match self.failures.iter().find(|it| !matches!(it, TrialError::Failed { harness_was_late: true, .. }))
+        {
             Some(failure) => Some(format!("a block failed: {failure}")),
             None => self.replaced().filter(|_| self.failures.len() > self.done.len() / 4),
         }
@@ -279,13 +280,6 @@ impl Blocks {
         let (base, head) = pairs.unzip();
         Series { base, copy: Vec::new(), head }
     }
-}
-
-/// Whether a run is invalid because the harness could not keep up, which a busy machine causes.
-fn is_of_harness(failure: &TrialError) -> bool {
-    let TrialError::Failed { outcome, detail } = failure else { return false };
-    let causes = [GENERATOR_LATE, SWITCH_BUSY];
-    outcome == Outcome::Invalid.name() && causes.iter().any(|cause| detail.starts_with(cause))
 }
 
 /// A gate ends after so many blocks, unless it was asked for more.
@@ -344,19 +338,18 @@ mod tests {
     #[test]
     fn only_a_block_in_which_the_harness_was_late_is_replaced() {
         let doubt = |failures| Blocks { failures, ..blocks(|_| [100.0, 0.0]) }.doubt().unwrap_or_default();
-        let failed = |outcome: &str, detail: &str| TrialError::Failed {
+        let failed = |outcome: &str, harness_was_late| TrialError::Failed {
             outcome: outcome.to_owned(),
-            detail: detail.to_owned(),
+            detail: "why".to_owned(),
+            harness_was_late,
         };
-        let late =
-            |count| (0..count).map(|_| failed("invalid", "the load generator was late: 2 %")).collect();
+        let late = |count| (0..count).map(|_| failed("invalid", true)).collect();
 
         assert_eq!(doubt(late(3)), "");
         assert!(doubt(late(4)).starts_with("4 blocks failed; the first: "));
         for outcome in ["fail", "invalid"] {
-            let expected =
-                format!("a block failed: the scenario's outcome is `{outcome}`: every request has failed");
-            assert_eq!(doubt(vec![failed(outcome, "every request has failed")]), expected);
+            let expected = format!("a block failed: the scenario's outcome is `{outcome}`: why");
+            assert_eq!(doubt(vec![failed(outcome, false)]), expected);
         }
         let hung = TrialError::Timeout(Duration::from_secs(120));
         assert_eq!(doubt(vec![hung]), "a block failed: the trial took longer than 120 s");

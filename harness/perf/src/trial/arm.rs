@@ -72,7 +72,10 @@ impl Arm {
 
 /// The figures of a run; an error if it did not pass, or it or one of its loads measured nothing.
 pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialError> {
-    let failed = |detail| Err(TrialError::Failed { outcome: run.outcome.clone(), detail });
+    // Later findings may follow from the first, as when an expectation lacks the figures of the load.
+    let harness_was_late =
+        run.outcome == Outcome::Invalid.name() && run.findings.first().is_some_and(|it| it.harness_was_late);
+    let failed = |detail| Err(TrialError::Failed { outcome: run.outcome.clone(), detail, harness_was_late });
     if run.outcome == Outcome::Interrupted.name() {
         return Err(TrialError::Interrupted);
     }

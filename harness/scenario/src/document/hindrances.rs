@@ -34,12 +34,6 @@ impl Hindrances {
         self.0.by_count()
     }
 
-    /// A server that was passed over because it refused a connection. Results store a kind only as its text.
-    #[must_use]
-    pub fn refusing_server(&self) -> Option<&str> {
-        self.by_kind().find_map(|(kind, _)| kind.strip_suffix(" was passed over: connection refused"))
-    }
-
     pub(super) fn by_kind(&self) -> impl Iterator<Item = (&str, u64)> {
         self.0.by_kind()
     }

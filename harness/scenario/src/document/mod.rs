@@ -158,9 +158,3 @@ pub const TRIAL_VARIABLE: &str = "REGATTA_TRIAL";
 
 /// Is set for the runs of a gate's base. It names a JSON file with pairs of paths: the nodes see the first at the second.
 pub const VIEW_VARIABLE: &str = "REGATTA_BASE_VIEW";
-
-/// How the finding of a load begins if the harness could not keep up. The gate repeats such a run, and a document of its base has
-/// only these words to tell it by. So they are a part of the format, and must not change.
-pub const GENERATOR_LATE: &str = "the load generator was late";
-/// The same if the harness could not carry the packets.
-pub const SWITCH_BUSY: &str = "the switch between the nodes was busy";

@@ -9,7 +9,9 @@ use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::run::verdict::{awaits_recovery, failed_service, is_judged, is_recovery_undecided, time_to_recover};
+use crate::run::verdict::{
+    awaits_recovery, failed_service, is_judged, is_recovery_undecided, time_to_recover,
+};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
 /// timeout.

@@ -81,7 +81,11 @@ impl ScenarioRunner {
                     Subject::Load { id: Some(load.id.clone()) },
                     error.message,
                 );
-                session.find(Finding { line: Some(load.line), ..found });
+                session.find(Finding {
+                    line: Some(load.line),
+                    harness_was_late: error.harness_was_late,
+                    ..found
+                });
             }
         }
         session.points.reach(Some(Point::Load(index)));
@@ -172,7 +176,7 @@ impl ScenarioRunner {
 /// A node refuses a load that lacks a file or a variable. No fault excuses that, or `explore` would pass without any request.
 fn failed(error: NodeError) -> StepError {
     let outcome = if error.cause == Cause::Refused { Outcome::Invalid } else { Outcome::Fail };
-    StepError { outcome, ..error.into() }
+    StepError { outcome, harness_was_late: error.cause == Cause::Late, ..error.into() }
 }
 
 /// Removes the figures that the load has not measured, so that none of them passes for a 0 or for a figure of the service.

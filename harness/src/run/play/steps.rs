@@ -72,7 +72,7 @@ impl ScenarioRunner {
                 let id = step.id.clone().unwrap_or_else(|| format!("step-{}", index + 1));
                 if let Some(found) = self.monitor.snapshot(&id, *view) {
                     let Finding { message, values, outcome, kind, .. } = found;
-                    return Err(StepError { message, values, outcome, kind: Some(Box::new(kind)) });
+                    return Err(StepError { values, outcome, ..StepError::of_kind(kind, message) });
                 }
             }
             Action::Attach { to, query: AttachQuery::Run(line), expect, .. } => {

@@ -5,10 +5,11 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use regatta_node::world::RunUsage;
-use regatta_scenario::document::{Figures, NodeUsage, SWITCH_BUSY};
+use regatta_scenario::document::{Figures, NodeUsage};
 use regatta_scenario::model::{Load, LoadModel, NodeFigure};
 use regatta_scenario::{Scenario, World};
 
+use crate::run::session::StepError;
 use crate::world::Cluster;
 
 /// What reports call the switch. No node can have this name.
@@ -82,7 +83,7 @@ impl Meter {
         scenario: &Scenario,
         load: &Load,
         world: World,
-    ) -> Result<(), String> {
+    ) -> Result<(), StepError> {
         let Some(RunUsage { nodes, switch }) = self.used else { return Ok(()) };
         let cores = |time: Duration| time.div_duration_f64(self.elapsed);
 
@@ -112,10 +113,11 @@ impl Meter {
 
         let Some(switch) = switch else { return Ok(()) };
         if cores(switch.time) >= SWITCH_CORES_MAX {
-            return Err(format!(
-                "{SWITCH_BUSY} for {:.0} % of the time, so it may be the limit; send less",
+            let message = format!(
+                "the switch between the nodes was busy for {:.0} % of the time, so it may be the limit; send less",
                 100.0 * cores(switch.time)
-            ));
+            );
+            return Err(StepError { harness_was_late: true, ..message.into() });
         }
 
         let breakdown = &mut figures.breakdown;

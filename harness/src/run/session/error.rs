@@ -13,6 +13,8 @@ pub(crate) struct StepError {
     pub(crate) outcome: Outcome,
     /// The kind of its finding. Without one, the message is a part of the signature that users may have under `known`.
     pub(crate) kind: Option<Box<Kind>>,
+    /// Whether the harness could not keep up with a load.
+    pub(crate) harness_was_late: bool,
 }
 
 impl StepError {
@@ -24,6 +26,12 @@ impl StepError {
 
 impl<E: std::fmt::Display> From<E> for StepError {
     fn from(error: E) -> Self {
-        Self { message: error.to_string(), values: None, outcome: Outcome::Fail, kind: None }
+        Self {
+            message: error.to_string(),
+            values: None,
+            outcome: Outcome::Fail,
+            kind: None,
+            harness_was_late: false,
+        }
     }
 }

@@ -195,26 +195,6 @@ fn a_slice_in_which_every_request_fails_is_a_loss() {
 }
 
 #[test]
-fn a_lack_of_ports_is_not_booked_to_the_service() {
-    let mut behaviours = Behaviours::default();
-    behaviours.add_request(
-        "ask",
-        |_| (),
-        async |(), request| {
-            sleep(Duration::from_millis(1)).await;
-            // As a pool words it.
-            let no_port = "no connection: the client has run out of ports; keep connections open, or send from more nodes";
-            if request.number < 10 { Ok(()) } else { Err(no_port) }
-        },
-    );
-
-    let report = run_load(World::Sim, "from = 'n1', model = 'closed', messages = 15", behaviours);
-    assert_eq!(report.outcome, Outcome::Invalid);
-    let why = "5 requests have failed in the load generator, and the figures would blame the service: the client has run out of ports";
-    assert!(report.findings[0].message.starts_with(why), "{:?}", report.findings);
-}
-
-#[test]
 fn requests_that_begin_in_the_warm_up_neither_raise_the_rate_nor_hide_a_hang() {
     let slow =
         ask_server(World::Sim, "model = 'closed', warmup = '450ms', duration = '1s', args.flaw = 'is slow'");

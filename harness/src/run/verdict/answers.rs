@@ -75,7 +75,8 @@ pub(crate) fn is_recovery_undecided(session: &Session) -> bool {
 /// Whether no trouble is in force, and a streak of the history so far is such.
 fn is_any_streak(session: &Session, is_such: impl Fn(&Demand<'_>, &Streak<'_>) -> bool) -> bool {
     let troubles = Troubles::of(session);
-    let has_clients = super::implied::clients(&session.scenario, &session.options.behaviours).next().is_some();
+    let has_clients =
+        super::implied::clients(&session.scenario, &session.options.behaviours).next().is_some();
     if !has_clients || troubles.in_force().is_some() {
         return false;
     }

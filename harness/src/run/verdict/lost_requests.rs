@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use regatta_node::history::{Event, EventKind};
 use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Figures, Finding, Interval, Stretch, TRIAL_VARIABLE};
 use regatta_scenario::model::{Load, LoadModel, Tolerance};
@@ -19,8 +20,8 @@ pub(super) fn judge(session: &Session, troubles: &Troubles) -> Vec<Gap> {
     let scenario = &session.scenario;
     let mut gaps = Vec::new();
     for (index, load) in scenario.loads.iter().enumerate() {
-        let has_trouble =
-            |it: &&Figures| it.errors > 0 || it.breakdown.hindrances.refusing_server().is_some();
+        let refusing = refusing_server(session, load);
+        let has_trouble = |it: &&Figures| it.errors > 0 || refusing.is_some();
         let figures = session.results.lock().loads.get(&load.id).filter(has_trouble).cloned();
         let Some(figures) = figures.filter(|_| !may_lose(session, load)) else { continue };
         let stretches = timeline(scenario, &session.shared.recorder.select(&is_shown)).loads;
@@ -32,9 +33,7 @@ pub(super) fn judge(session: &Session, troubles: &Troubles) -> Vec<Gap> {
         if lost > 0 {
             let all = figures.requests.max(figures.errors);
             fail(session, load, &format!("it has lost {lost} of {all} requests"));
-        } else if let Some(server) =
-            figures.breakdown.hindrances.refusing_server().filter(|_| course.is_within(&quiet))
-        {
+        } else if let Some(server) = refusing.filter(|_| course.is_within(&quiet)) {
             // The load has lost nothing only because it has asked another server.
             fail(session, load, &format!("its server {server} has refused connections"));
         } else if troubles.in_force().is_none() && course.ends_with_losses(troubles.last_change()) {
@@ -43,6 +42,14 @@ pub(super) fn judge(session: &Session, troubles: &Troubles) -> Vec<Gap> {
         }
     }
     gaps
+}
+
+fn refusing_server(session: &Session, load: &Load) -> Option<String> {
+    let server_of = |event: &Event| match &event.kind {
+        EventKind::LoadRefused { load: id, server } if *id == load.id => Some(server.clone()),
+        _ => None,
+    };
+    session.shared.recorder.select(&|event| server_of(event).is_some()).iter().find_map(server_of)
 }
 
 fn fail(session: &Session, load: &Load, what: &str) {

@@ -56,12 +56,12 @@ pub(in crate::load) async fn run(
     let places: JoinSet<()> =
         uncounted(|| (0..senders * in_flight).map(|_| shared.clone().repeat()).collect());
     places.join_all().await;
-    let hindrances = requester.end_trial().await;
+    let hindered = requester.end_trial().await;
 
     let State { trial, before_warm, closed_at, stood, waited, .. } = &mut *shared.state.lock();
     let mut trial = std::mem::replace(trial, uncounted(|| Trial::new(load, in_flight)));
     reading.since(load, from, 2 * trial.handled, &mut trial.figures);
-    trial.hindrances = hindrances;
+    trial.set_hindered(hindered);
     trial.figures.requests = trial.figures.replies + trial.figures.errors;
     // Without the time that measured requests have spent in the warm-up, a slow service would get too high a rate.
     let lead = Duration::from_nanos(*before_warm / (senders * in_flight).max(1));

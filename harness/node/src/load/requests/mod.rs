@@ -3,6 +3,7 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `requester` | numbers each request, draws its key, and makes it within its time |
+//! | `hindered` | counts what the generator has done to requests |
 //! | `keys` | uniform and skewed keys |
 //! | `http` | the client for HTTP |
 //! | `stopwatch` | the times of the named requests within one operation |
@@ -14,12 +15,14 @@
 //! or sends to another node is reported as a hindrance.
 
 pub(super) mod closed;
+mod hindered;
 mod http;
 mod keys;
 pub(super) mod open;
 mod requester;
 mod stopwatch;
 
-pub(super) use http::{CHECKS_BEHIND, RowsError, connections};
+pub(super) use hindered::Hindered;
 pub use http::{RequestTotal, RequestTotals, WrongBody};
+pub(super) use http::{RowsError, connections};
 pub(crate) use requester::{LoadStates, Requester};

@@ -59,7 +59,7 @@ pub(in crate::load) async fn send(
     let trial = &mut answers.trial;
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
-    trial.hindrances = requester.end_trial().await;
+    trial.set_hindered(requester.end_trial().await);
     let delays = Some(shared.delays.lock().clone());
     Ok(Sent { answers, late, delays })
 }

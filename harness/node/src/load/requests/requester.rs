@@ -10,9 +10,10 @@ use futures_util::FutureExt;
 use litemap::LiteMap;
 use parking_lot::Mutex;
 use regatta_os::allocation::{uncounted, uncounted_future};
-use regatta_scenario::document::{Hindrances, RequestTimes};
+use regatta_scenario::document::RequestTimes;
 use regatta_scenario::model::{HttpRequests, Load, RequestClient, Requests};
 
+use super::hindered::{self, Hindered};
 use super::http::{self, Plan, RequestTotals};
 use super::keys::KeyDraw;
 use super::stopwatch::{Company, Stopwatch};
@@ -30,7 +31,7 @@ pub(crate) struct Requester {
     next_number: Arc<AtomicU64>,
     /// How many nodes send. They take the numbers in turns.
     nodes: u64,
-    hindrances: Arc<Mutex<Hindrances>>,
+    hindered: Arc<Mutex<Hindered>>,
     on_hindrance: OnHindrance,
 }
 
@@ -73,11 +74,11 @@ impl Requester {
         states: &LoadStates,
     ) -> Result<Self, LoadError> {
         let unknown = || LoadError::NoPeer("the build of this node has no such request");
-        let hindrances = Arc::<Mutex<Hindrances>>::default();
+        let hindered = Arc::<Mutex<Hindered>>::default();
         let client = match &requests.client {
             RequestClient::Http(given) => {
                 let plan = states.plan(&load.id, given)?;
-                let new = http::Client::new(load, given, requests.timeout, plan, from, setup, &hindrances);
+                let new = http::Client::new(load, given, requests.timeout, plan, from, setup, &hindered);
                 Client::Http(Box::new(new.await?))
             }
             RequestClient::Function { name, args } => {
@@ -97,8 +98,8 @@ impl Requester {
             timeout: requests.timeout,
             next_number: states.next_numbers.lock().entry(load.id.clone()).or_insert_with(first).clone(),
             nodes: 1 + load.also_from.len() as u64,
-            on_hindrance: count_hindrances(load, setup, hindrances.clone()),
-            hindrances,
+            on_hindrance: hindered::listen(load, setup, hindered.clone()),
+            hindered,
         })
     }
 
@@ -133,11 +134,11 @@ impl Requester {
     }
 
     /// Waits for the checks that are left. Returns what has hindered requests since the last call.
-    pub(super) async fn end_trial(&self) -> Hindrances {
+    pub(super) async fn end_trial(&self) -> Hindered {
         if let Client::Http(client) = &self.client {
             client.finish_checks().await;
         }
-        std::mem::take(&mut self.hindrances.lock())
+        std::mem::take(&mut self.hindered.lock())
     }
 
     /// The response times of the logins before the load.
@@ -178,19 +179,4 @@ impl Requester {
             Err(_) => Err(uncounted(|| "timeout".to_owned())),
         }
     }
-}
-
-fn count_hindrances(load: &Load, setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnHindrance {
-    // A server on this machine may have the address of a node.
-    let has_url = load.http().is_some_and(|http| http.url.is_some());
-    let hosts = if has_url { Vec::new() } else { setup.shared.hosts().to_vec() };
-    Arc::new(move |address, what| {
-        let mut at_address = hosts.iter().filter(|host| host.ip == address.ip());
-        let server = match (at_address.next(), at_address.next()) {
-            (Some(host), None) => format!("`{}`", host.name),
-            // The server is no node, or the nodes share an address.
-            _ => address.to_string(),
-        };
-        hindrances.lock().add(&format!("{server} {what}"));
-    })
 }

@@ -34,6 +34,9 @@ pub struct Finding {
     /// When it occurred, in seconds since the run's start. A check of the whole history, for example, has no such time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_s: Option<f64>,
+    /// Whether the harness itself could not keep up with a load, as on a busy machine. The gate repeats such a run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub harness_was_late: bool,
     /// How the failure shows. This may hold secrets, so no document stores it.
     #[serde(skip)]
     pub kind: Kind,
@@ -55,6 +58,7 @@ impl Finding {
             values: None,
             subject,
             at_s: None,
+            harness_was_late: false,
             lead_bytes: 0,
         }
     }

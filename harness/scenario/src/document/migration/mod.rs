@@ -46,7 +46,10 @@ pub(super) fn migrate(name: &str, version: u64, document: &mut Value, file: Opti
         run::twice(document);
     }
     match (name, version) {
-        ("regatta.run", ..5) => document.each("/scenarios", |run| as_notes(run, "/evidence/notes")),
+        ("regatta.run", ..5) => document.each("/scenarios", |run| {
+            as_notes(run, "/evidence/notes");
+            run.each("/findings", run::mark_late_harness);
+        }),
         ("regatta.explore", ..5) => document.each("/sources", |source| as_notes(source, "/notes")),
         _ => {}
     }

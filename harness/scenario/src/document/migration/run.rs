@@ -33,6 +33,15 @@ pub(super) fn twice(manifest: &mut Earlier<'_>) {
     }
 }
 
+/// Up to version 4, only the words of a finding say that the harness could not keep up.
+pub(super) fn mark_late_harness(finding: &mut Earlier<'_>) {
+    let message = finding.get("/message").as_str().unwrap_or_default();
+    let starts = ["the load generator was late", "the switch between the nodes was busy"];
+    if starts.iter().any(|start| message.starts_with(start)) {
+        finding.set("/harness_was_late", true);
+    }
+}
+
 /// Counts the lost requests of a load or of a step in its response times.
 pub(super) fn count_lost(figures: &mut Earlier<'_>) {
     let lost = lost_in_times(figures);
@@ -134,6 +143,16 @@ mod tests {
 
         stored["log"] = write_log("l", [(Duration::ZERO, Duration::from_secs(1), &times)]).into();
         assert_eq!(times_of(migrated(&stored)), json!([2.0, "lost", "lost"]));
+    }
+
+    #[test]
+    fn an_earlier_release_says_only_in_words_that_the_harness_was_late() {
+        let findings = ["the load generator was late: 2 %", "it hangs"].map(|it| json!({ "message": it }));
+        let document = json!({ "schema": "regatta.run/4", "scenarios": [{ "findings": findings }] });
+
+        let document: Value = FORMAT.parse(&document.to_string()).expect("it is read");
+        let marks = [0, 1].map(|index| &document["scenarios"][0]["findings"][index]["harness_was_late"]);
+        assert_eq!(json!(marks), json!([true, null]));
     }
 
     #[test]

@@ -11,7 +11,6 @@ use futures_util::future::join_all;
 use hyper::Uri;
 use parking_lot::Mutex;
 use regatta_scenario::condition::Value;
-use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{HttpRequests, Load};
 use regatta_text::files;
 use tokio::sync::Semaphore;
@@ -19,14 +18,15 @@ use tokio::time::timeout;
 
 use super::cookies::Jar;
 use super::inspect::{Inspection, Taken};
-use super::inspector::{CHECKS_BEHIND, Inspected, Inspector};
+use super::inspector::{Inspected, Inspector};
 use super::plan::{Draw, Plan, Planned, Session, User};
 use super::site::Site;
 use super::template::{Values, follow, not_sent};
 use crate::behaviour::{Failure, LoadRequest, Setup};
-use crate::http::{BodyUse, Endpoint, Pool, Reply};
+use crate::http::{BodyUse, ClientLimit, Endpoint, Pool, Reply};
 use crate::load::error::{InputError, LoadError};
 use crate::load::pacing::{Clock, Time};
+use crate::load::requests::Hindered;
 use crate::load::requests::stopwatch::{Company, Stopwatch};
 use crate::load::source::Source;
 
@@ -41,7 +41,7 @@ pub(in crate::load) struct Client {
     in_use: Option<Semaphore>,
     /// Whether a wait for a connection is a hindrance. A limit that the file sets is a part of the load.
     counts_waits: bool,
-    hindrances: Arc<Mutex<Hindrances>>,
+    hindered: Arc<Mutex<Hindered>>,
 }
 
 /// What a login or a sequence carries from one request to the next.
@@ -75,7 +75,7 @@ impl Client {
         plan: Arc<Plan>,
         from: &Source,
         setup: &Setup,
-        hindrances: &Arc<Mutex<Hindrances>>,
+        hindered: &Arc<Mutex<Hindered>>,
     ) -> Result<Self, LoadError> {
         let hosts = Vec::from_iter(setup.shared.hosts().iter().filter(|host| given.to.contains(&host.name)));
         let pool = if let Some(url) = &given.url {
@@ -94,7 +94,7 @@ impl Client {
             timeout,
             in_use: connections(load).map(|most| Semaphore::new(most as usize)),
             counts_waits: given.connections.is_none(),
-            hindrances: hindrances.clone(),
+            hindered: hindered.clone(),
         })
     }
 
@@ -213,7 +213,10 @@ impl Client {
                     Inspected::Right(taken) => taken,
                     Inspected::Later => break,
                     Inspected::Wrong => return Err(Stop::WrongBody),
-                    Inspected::Dropped => return Err(Stop::NoResponse(CHECKS_BEHIND.to_owned())),
+                    Inspected::Dropped => {
+                        self.hindered.lock().add_limited(ClientLimit::Checks);
+                        return Err(Stop::NoResponse(ClientLimit::Checks.to_string()));
+                    }
                 };
             operation.values.kept = kept;
 
@@ -255,7 +258,7 @@ impl Client {
         let _permit = match &self.in_use {
             Some(in_use) => {
                 if self.counts_waits && in_use.available_permits() == 0 {
-                    self.hindrances.lock().add(&format!(
+                    self.hindered.lock().hindrances.add(&format!(
                         "a request waited for one of {CONNECTIONS_DEFAULT} connections; raise `http.connections`"
                     ));
                 }

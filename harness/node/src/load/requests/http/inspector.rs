@@ -17,9 +17,6 @@ use super::plan::Planned;
 use crate::http::BODY_BYTES_MAX;
 use crate::load::requests::stopwatch::{Company, Stopwatch};
 
-/// Why an open load has given an operation up.
-pub(in crate::load) const CHECKS_BEHIND: &str =
-    "the checks of the bodies cannot keep up; lower the rate, or check less of a body";
 /// A smaller body is inspected sooner than the thread would wake.
 const SMALL_BYTES_MAX: usize = 8 << 10;
 /// A check that takes longer goes to the thread too. A single one may only have been interrupted.

@@ -30,7 +30,6 @@ mod totals;
 
 pub(super) use client::Client;
 pub(in crate::load) use client::connections;
-pub(in crate::load) use inspector::CHECKS_BEHIND;
 pub(super) use plan::Plan;
 pub(in crate::load) use rows::RowsError;
 pub use totals::{RequestTotal, RequestTotals, WrongBody};

@@ -41,8 +41,12 @@ pub(crate) struct ShownFile {
     pub(crate) number: u64,
     /// When the run first met it.
     pub(crate) born: SystemTime,
-    /// The time of its last change that was seen.
+    /// The time of its last modification that was seen.
     pub(crate) modified: SystemTime,
+    /// When a program last changed its content, its names or its attributes.
+    pub(crate) changed: Option<SystemTime>,
+    /// As with the mount option `noatime`, only its creation and `utime` set this.
+    pub(crate) accessed: Option<SystemTime>,
     is_removed: bool,
     is_unsynced: bool,
     is_mapped: bool,
@@ -67,6 +71,8 @@ impl Shown {
                 number: FIRST_INODE + device.files_met,
                 born: now,
                 modified: now,
+                changed: None,
+                accessed: None,
                 is_removed: links == 0,
                 is_unsynced: false,
                 is_mapped: false,
@@ -112,9 +118,10 @@ impl Shown {
         self.files.entry(inode).and_modify(|file| file.is_unsynced = false);
     }
 
-    pub(super) fn change(&mut self, inode: Inode, links: u64, time: SystemTime) {
-        let file = self.file(inode, links, time);
-        file.modified = time;
+    pub(super) fn change(&mut self, inode: Inode, links: u64, modified: SystemTime, now: SystemTime) {
+        let file = self.file(inode, links, now);
+        file.modified = modified;
+        file.changed = Some(now);
         file.is_unsynced = true;
     }
 
@@ -123,13 +130,16 @@ impl Shown {
     }
 
     /// A file has got a name, which may be its first.
-    pub(super) fn link(&mut self, inode: Inode) {
+    pub(super) fn link(&mut self, inode: Inode, now: SystemTime) {
         self.files.entry(inode).and_modify(|file| file.is_removed = false);
+        self.file(inode, 1, now).changed = Some(now);
     }
 
-    /// A file has lost its last name.
-    pub(super) fn remove(&mut self, inode: Inode, now: SystemTime) {
-        self.file(inode, 1, now).is_removed = true;
+    /// A file has lost one of so many names.
+    pub(super) fn unlink(&mut self, inode: Inode, names: u64, now: SystemTime) {
+        let file = self.file(inode, 1, now);
+        file.is_removed = names == 1;
+        file.changed = Some(now);
     }
 
     /// A crash has replaced the `old` files of a node with the `new` ones. A file that is among both keeps its number.

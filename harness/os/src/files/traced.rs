@@ -114,12 +114,13 @@ impl TracedCaller {
             let result = followed.unwrap_or_else(|| perform(None))?;
 
             if let Some(file) = replaced.filter(|file| !has_stayed(call, file)) {
-                self.files.show(|shown| shown.remove(Inode::of(&file), self.now));
+                let names = if file.is_dir() { 1 } else { file.nlink() };
+                self.files.show(|shown| shown.unlink(Inode::of(&file), names, self.now));
             }
-            if let Call::Link(_, to) = call
+            if let Call::Link(_, to) | Call::Rename(_, to) = call
                 && let Ok(file) = fs::symlink_metadata(to.path())
             {
-                self.files.show(|shown| shown.link(Inode::of(&file)));
+                self.files.show(|shown| shown.link(Inode::of(&file), self.now));
             }
             for (file, effect) in changed.into_iter().filter(|(_, effect)| *effect != Effect::Keeps) {
                 self.date(&file, effect, matches!(call, Call::Other(_)));
@@ -130,6 +131,16 @@ impl TracedCaller {
             self.files.lock().programs.reach.need_model(&self.node);
         }
         Made { result, syncs: deferred.syncs.take(), is_held: deferred.is_held.get() }
+    }
+
+    /// The program has changed an attribute of a file, such as its mode. That may be its time of access.
+    pub(crate) fn changes_attribute(&self, file: &Subject, accessed: Option<SystemTime>) {
+        let Ok(metadata) = unfollowed(|| file.metadata()) else { return };
+        self.files.show(|shown| {
+            let file = shown.file(Inode::of(&metadata), metadata.nlink(), self.now);
+            file.changed = Some(self.now);
+            file.accessed = accessed.or(file.accessed);
+        });
     }
 
     /// The program maps a file so that it shares its changes. Returns whether a model has that file.
@@ -200,10 +211,12 @@ impl TracedCaller {
             let _not_owned = file.set_time(&metadata, self.now);
         }
         self.files.show(|shown| {
+            let inode = Inode::of(&metadata);
             if effect == Effect::Creates {
-                shown.forget(Inode::of(&metadata));
+                shown.forget(inode);
+                shown.file(inode, metadata.nlink(), self.now).accessed = Some(self.now);
             }
-            shown.change(Inode::of(&metadata), metadata.nlink(), kept.unwrap_or(self.now));
+            shown.change(inode, metadata.nlink(), kept.unwrap_or(self.now), self.now);
         });
     }
 }
@@ -283,10 +296,10 @@ impl Files {
     }
 }
 
-/// The file that may lose its last name by a call.
+/// The file that may lose a name by a call.
 fn replaced_by(call: &Call<'_>) -> Option<Metadata> {
     let (Call::Remove(at) | Call::Rename(_, at)) = call else { return None };
-    fs::symlink_metadata(at.path()).ok().filter(|file| file.is_dir() || file.nlink() == 1)
+    fs::symlink_metadata(at.path()).ok()
 }
 
 /// A rename can exchange two files, or name the same file twice.

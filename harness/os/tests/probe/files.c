@@ -178,6 +178,39 @@ static void asking(void) {
     SHOW(utimensat(AT_FDCWD, "file", BAD, 0));
 }
 
+// Whether the time of the last change has advanced since the last call. The pause outlasts a tick of the kernel's clock.
+static int has_changed(int file) {
+    static struct timespec before;
+    struct stat status;
+    fstat(file, &status);
+    struct timespec now = status.st_ctim;
+    int is_later = now.tv_sec > before.tv_sec || (now.tv_sec == before.tv_sec && now.tv_nsec > before.tv_nsec);
+    before = now;
+    usleep(20000);
+    return is_later;
+}
+
+static void dating(void) {
+    int file = open("dated", O_CREAT | O_RDWR, 0600);
+    SHOW(has_changed(file));
+    SHOW(has_changed(file));
+    SHOW(fchmod(file, 0644) ?: has_changed(file));
+    SHOW(chmod("dated", 0600) ?: has_changed(file));
+    SHOW(fchown(file, getuid(), -1) ?: has_changed(file));
+    SHOW(lchown("dated", getuid(), -1) ?: has_changed(file));
+    SHOW(link("dated", "second") ?: has_changed(file));
+    SHOW(rename("second", "third") ?: has_changed(file));
+    SHOW(unlink("third") ?: has_changed(file));
+    SHOW(chmod("third", 0600));
+
+    SHOW(futimens(file, (struct timespec[]){{5, 1}, {6, 2}}) ?: has_changed(file));
+    SHOW(futimens(file, (struct timespec[]){{0, UTIME_OMIT}, {7, 0}}) ?: status_of("dated").st_atime);
+    SHOW(syscall(SYS_utime, "dated", (long[]){8, 9}) ?: status_of("dated").st_atime);
+    SHOW(futimens(file, NULL) ?: status_of("dated").st_atime > 9);
+    close(file);
+    unlink("dated");
+}
+
 // Removes each entry as soon as it is listed, with a buffer that needs many calls.
 static void listing(void) {
     _Alignas(struct dirent64) char buffer[256];
@@ -249,6 +282,7 @@ void probe_files(void) {
     syncing();
     naming();
     asking();
+    dating();
     listing();
     locking();
 }

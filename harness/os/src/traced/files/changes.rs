@@ -1,10 +1,11 @@
-//! Gives the model the calls that change names, lengths and times, that sync, or that map a file.
+//! Gives the model the calls that change names, lengths, times and attributes, that sync, or that map a file.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::c_long;
 use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 use super::paths::{LastLink, path_of};
 use super::{Disks, errno, general, is_temporary, waits};
 use crate::files::decode::Arguments;
-use crate::files::{self, At, Inode, Storing};
+use crate::files::{self, At, Inode, Storing, Subject};
 use crate::traced::{Call, Next, Outcome, Parts};
 
 /// Finds what the arguments of a program's call stand for, and holds that while the model uses it.
@@ -46,7 +47,53 @@ pub(super) fn change(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     {
         caller.note_read_only(path);
     }
+    if let (Ok(_), files::Call::Touch { file, follows_link }) = (made.result, &change) {
+        let accessed = new_time_of_access(&reached.call.borrow(), caller.now);
+        caller.changes_attribute(&Subject::at(*file, *follows_link), accessed);
+    }
     waits::finish(call, disks, made)
+}
+
+/// `chmod`, `chown`, `setxattr` and their relatives. Only the time of the change is not left to the kernel.
+pub(super) fn attribute(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
+    call.perform()?;
+
+    let (number, [a, b, _, d, e, _]) = general(call);
+    let caller = parts.files.caller(call);
+    let reached = Reached::new(call, &parts.files);
+    let here = libc::AT_FDCWD.into();
+    let named = match number {
+        libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_fsetxattr | libc::SYS_fremovexattr => {
+            reached.touch(a, 0, 0)
+        }
+        libc::SYS_lchown | libc::SYS_lsetxattr | libc::SYS_lremovexattr => {
+            reached.touch(here, a, libc::AT_SYMLINK_NOFOLLOW)
+        }
+        libc::SYS_fchmodat => reached.touch(a, b, 0),
+        libc::SYS_fchmodat2 => reached.touch(a, b, d as i32),
+        libc::SYS_fchownat => reached.touch(a, b, e as i32),
+        _ => reached.touch(here, a, 0),
+    };
+    if let Some(files::Call::Touch { file, follows_link }) = named {
+        caller.changes_attribute(&Subject::at(file, follows_link), None);
+    }
+    Ok(Next::Done(0))
+}
+
+/// What a call of the family of `utime` has set, which the kernel has accepted. Each begins its times with that of access.
+fn new_time_of_access(call: &Call<'_>, now: SystemTime) -> Option<SystemTime> {
+    let is_at = [libc::SYS_futimesat, libc::SYS_utimensat].contains(&call.number);
+    let given = call.memory.read_optional::<[i64; 2]>(call.arguments[if is_at { 2 } else { 1 }]).ok()?;
+    let Some([seconds, fraction]) = given else { return Some(now) };
+
+    let nanoseconds = match (call.number, fraction) {
+        (libc::SYS_utime, _) => 0,
+        (libc::SYS_utimensat, libc::UTIME_OMIT) => return None,
+        (libc::SYS_utimensat, libc::UTIME_NOW) => return Some(now),
+        (libc::SYS_utimensat, _) => fraction,
+        _ => fraction * 1_000,
+    };
+    SystemTime::UNIX_EPOCH.checked_add(Duration::new(seconds.try_into().ok()?, nanoseconds as u32))
 }
 
 /// A call that makes files durable. The kernel only checks its arguments.

@@ -28,7 +28,13 @@ struct Status {
     links: u64,
     size: u64,
     modified: Time,
+}
+
+/// The times that no answer of the host has a part in.
+struct OtherTimes {
     born: Time,
+    changed: Time,
+    accessed: Time,
 }
 
 /// Since 1970.
@@ -75,15 +81,8 @@ pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let mut it: libc::stat = call.memory.read(address)?;
     let modified = Time { seconds: it.st_mtime, nanoseconds: it.st_mtime_nsec as u32 };
     let inode = Inode { device: it.st_dev, number: it.st_ino };
-    let real = Status {
-        inode,
-        mode: it.st_mode,
-        links: it.st_nlink,
-        size: it.st_size as u64,
-        modified,
-        born: modified,
-    };
-    let shown = real.shown(call, &parts.files);
+    let real = Status { inode, mode: it.st_mode, links: it.st_nlink, size: it.st_size as u64, modified };
+    let (shown, times) = real.shown(call, &parts.files);
 
     it.st_dev = shown.inode.device;
     it.st_ino = shown.inode.number;
@@ -91,8 +90,9 @@ pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     it.st_size = shown.size as i64;
     it.st_blksize = BLOCK_BYTES as i64;
     it.st_blocks = shown.sectors() as i64;
-    [it.st_atime, it.st_mtime, it.st_ctime] = [shown.modified.seconds; 3];
-    [it.st_atime_nsec, it.st_mtime_nsec, it.st_ctime_nsec] = [shown.modified.nanoseconds.into(); 3];
+    let all = [times.accessed, shown.modified, times.changed];
+    [it.st_atime, it.st_mtime, it.st_ctime] = all.map(|time| time.seconds);
+    [it.st_atime_nsec, it.st_mtime_nsec, it.st_ctime_nsec] = all.map(|time| time.nanoseconds.into());
     call.memory.write(address, &it)?;
     Ok(within_bound(&parts.files, 0))
 }
@@ -112,9 +112,8 @@ pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
         links: host.stx_nlink.into(),
         size: host.stx_size,
         modified,
-        born: modified,
     };
-    let shown = real.shown(call, &parts.files);
+    let (shown, times) = real.shown(call, &parts.files);
 
     // SAFETY: it has only integers.
     let mut it: libc::statx = unsafe { std::mem::zeroed() };
@@ -130,11 +129,15 @@ pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     it.stx_size = shown.size;
     it.stx_blksize = BLOCK_BYTES as u32;
     it.stx_blocks = shown.sectors();
-    for (field, time) in [(&mut it.stx_mtime, shown.modified), (&mut it.stx_btime, shown.born)] {
+    for (field, time) in [
+        (&mut it.stx_atime, times.accessed),
+        (&mut it.stx_mtime, shown.modified),
+        (&mut it.stx_ctime, times.changed),
+        (&mut it.stx_btime, times.born),
+    ] {
         field.tv_sec = time.seconds;
         field.tv_nsec = time.nanoseconds;
     }
-    [it.stx_atime, it.stx_ctime] = [it.stx_mtime; 2];
     call.memory.write(address, &it)?;
     Ok(within_bound(&parts.files, 0))
 }
@@ -164,7 +167,7 @@ pub(super) fn file_system(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
         free_inodes: FREE_BLOCKS,
         name_bytes_max: host.name_bytes_max,
         fragment_bytes: BLOCK_BYTES,
-        flags: host.flags & (ST_VALID | libc::ST_RDONLY),
+        flags: host.flags & (ST_VALID | libc::ST_RDONLY) | libc::ST_NOATIME,
         ..FileSystem::default()
     };
     call.memory.write(address, &shown)?;
@@ -200,7 +203,7 @@ pub(super) fn within_bound(disks: &Disks, result: u64) -> Next {
 }
 
 impl Status {
-    fn shown(self, call: &Call<'_>, disks: &Disks) -> Self {
+    fn shown(self, call: &Call<'_>, disks: &Disks) -> (Self, OtherTimes) {
         let file = disks.files.show(|shown| *shown.file(self.inode, self.links, wall_time(call)));
         let kind = FileType::from_raw_mode(self.mode);
         let is_folder = kind == FileType::Directory;
@@ -211,14 +214,20 @@ impl Status {
         let proc = disks.root(call).devices.proc;
         let is_proc = self.inode == Inode { device: proc, number: 1 };
 
-        Self {
+        let modified = if has_real_time { file.modified.into() } else { self.modified };
+        let times = OtherTimes {
+            born: file.born.into(),
+            changed: file.changed.map_or(modified, Time::from),
+            accessed: file.accessed.map_or(modified, Time::from),
+        };
+        let status = Self {
             inode: Inode { device: libc::makedev(0, file.device), number: file.number },
             mode: self.mode,
             links: if is_proc { 1 } else { self.links },
             size: if is_folder && self.inode.device != proc { BLOCK_BYTES } else { self.size },
-            modified: if has_real_time { file.modified.into() } else { self.modified },
-            born: file.born.into(),
-        }
+            modified,
+        };
+        (status, times)
     }
 
     const fn sectors(self) -> u64 {

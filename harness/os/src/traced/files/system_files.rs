@@ -171,11 +171,11 @@ fn mounts(call: &Call<'_>, disks: &Disks, has_details: bool) -> String {
     ];
     let line = |(id, (path, device, kind, access))| {
         if !has_details {
-            return format!("{kind} {path} {kind} {access} 0 0\n");
+            return format!("{kind} {path} {kind} {access},noatime 0 0\n");
         }
         let minor =
             disks.files.show(|shown| shown.file(Inode { device, number: 0 }, 1, wall_time(call)).device);
-        format!("{id} 1 0:{minor} / {path} {access} - {kind} {kind} {access}\n")
+        format!("{id} 1 0:{minor} / {path} {access},noatime - {kind} {kind} {access}\n")
     };
     (1..).zip(all).map(line).collect()
 }

@@ -1,7 +1,8 @@
 //! The numbers of devices and inodes, and the times, that traced programs see in place of the host's.
 //!
 //! Numbers are given in the order in which a run meets the files. Two files have the same numbers only if they are the same
-//! file, and two devices stay two: MariaDB does not sync a log that seems to lie on the device of `/dev/shm`.
+//! file. Which folders share a device differs between hosts, so all seem to lie on one disk. Only `/proc` and `/dev/shm` have their
+//! own devices: MariaDB does not sync a log that seems to lie on that of `/dev/shm`.
 //!
 //! Whether the host gives a new file the inode of a removed one differs between runs, and must not show.
 
@@ -22,15 +23,16 @@ pub(crate) const SHOWN_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
-    /// By the host's number.
+    disk: Device,
+    /// The devices that are not the disk, by the host's number.
     devices: BTreeMap<u64, Device>,
     devices_met: u32,
     files: BTreeMap<Inode, ShownFile>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Device {
-    minor: u32,
+    index: u32,
     files_met: u64,
 }
 
@@ -47,6 +49,8 @@ pub(crate) struct ShownFile {
     pub(crate) changed: Option<SystemTime>,
     /// As with the mount option `noatime`, only its creation and `utime` set this.
     pub(crate) accessed: Option<SystemTime>,
+    /// Whether its time comes from a checkout. The first `stat` finds that out.
+    pub(crate) is_checked_out: Option<bool>,
     is_removed: bool,
     is_unsynced: bool,
     is_mapped: bool,
@@ -61,18 +65,16 @@ impl Shown {
         }
 
         self.files.entry(inode).or_insert_with(|| {
-            let device = self.devices.entry(inode.device).or_insert_with(|| {
-                self.devices_met += 1;
-                Device { minor: FIRST_DEVICE + self.devices_met, files_met: 0 }
-            });
+            let device = self.devices.get_mut(&inode.device).unwrap_or(&mut self.disk);
             device.files_met += 1;
             ShownFile {
-                device: device.minor,
+                device: FIRST_DEVICE + device.index,
                 number: FIRST_INODE + device.files_met,
                 born: now,
                 modified: now,
                 changed: None,
                 accessed: None,
+                is_checked_out: None,
                 is_removed: links == 0,
                 is_unsynced: false,
                 is_mapped: false,
@@ -103,9 +105,15 @@ impl Shown {
 
     /// A new file system has this number.
     pub(crate) fn forget_device(&mut self, device: u64) {
-        if self.devices.remove(&device).is_some() {
-            self.files.retain(|inode, _| inode.device != device);
-        }
+        self.devices.remove(&device);
+        self.files.retain(|inode, _| inode.device != device);
+    }
+
+    /// The same for one that is no part of the disk.
+    pub(crate) fn add_device(&mut self, device: u64) {
+        self.forget_device(device);
+        self.devices_met += 1;
+        self.devices.insert(device, Device { index: self.devices_met, files_met: 0 });
     }
 
     /// Whether a sync of this file may have something to write. That decides only its time, which is thus the same in a run

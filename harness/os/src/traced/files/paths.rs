@@ -90,6 +90,17 @@ impl Root {
         statat(&self.folder, self.at(path).1, flags)
     }
 
+    /// Whether this folder of the project exists only for the results of runs. A failed run makes it, and its replay must not see that.
+    pub(super) fn has_only_results(&self, path: &Path) -> bool {
+        let Ok(within) = path.strip_prefix(PROJECT) else { return false };
+        let has_only_runs = || {
+            let entries = fs::read_dir(self.at(path).path());
+            entries.is_ok_and(|all| all.flatten().all(|entry| entry.file_name() == "regatta"))
+        };
+        ["results/runs", "target/regatta"].iter().any(|runs| within == Path::new(runs))
+            || within == Path::new("target") && has_only_runs()
+    }
+
     fn link_at(&self, call: &Call<'_>, path: &Path) -> Option<PathBuf> {
         // The way to the data folder is the most common one, and has no link.
         if self.data.starts_with(path) {
@@ -121,8 +132,12 @@ pub(super) fn path_of(call: &Call<'_>, descriptor: c_long) -> Result<PathBuf, Er
 
 /// Whether this is Python's cache for the project's own scripts. Any run outside of `sim` leaves it, and would change a replay.
 pub(super) fn is_hidden(path: &Path) -> bool {
-    let has = |name: &str| path.iter().any(|it| it == name);
-    path.starts_with(PROJECT) && has("__pycache__") && !has("site-packages")
+    is_checked_out(path) && path.iter().any(|name| name == "__pycache__")
+}
+
+/// Whether this is of the project, and no installed package of Python. The cache of those holds the times of their files.
+pub(super) fn is_checked_out(path: &Path) -> bool {
+    path.starts_with(PROJECT) && path.iter().all(|name| name != "site-packages")
 }
 
 pub(super) fn below_root(path: &Path) -> &Path {

@@ -95,9 +95,11 @@ impl Root {
             data: device(DATA)?,
         };
         // An earlier machine may have had the numbers of the new file systems.
-        for device in [devices.root, devices.proc, devices.shared_memory] {
-            files.show(|shown| shown.forget_device(device));
-        }
+        files.show(|shown| {
+            shown.forget_device(devices.root);
+            shown.add_device(devices.proc);
+            shown.add_device(devices.shared_memory);
+        });
 
         Ok(Self {
             folder: File::open(root)?,

@@ -1,12 +1,13 @@
 //! Answers `stat` and its relatives without what depends on the host: numbers, real times, and the blocks of its disk.
 
 use std::ffi::c_long;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{FileType, SeekFrom, fstat, seek};
 use rustix::io::Errno;
 
-use super::paths::LastLink;
+use super::paths::{LastLink, is_checked_out, path_of};
 use super::{Disks, general, wall_time};
 use crate::files::{Inode, SHOWN_MAX};
 use crate::traced::{Call, Next, Outcome, Parts, Plain};
@@ -19,6 +20,8 @@ const BLOCKS: u64 = (256 << 30) / BLOCK_BYTES;
 const FREE_BLOCKS: u64 = BLOCKS / 4 * 3;
 /// The flag of `statfs` that says that there are flags.
 const ST_VALID: u64 = 0x20;
+/// The time of the project's files, which each checkout would change: 2025-01-01, a year before a simulation begins.
+const CHECKED_OUT: Time = Time { seconds: 1_735_689_600, nanoseconds: 0 };
 
 /// The fields that are replaced.
 #[derive(Clone, Copy)]
@@ -70,11 +73,9 @@ unsafe impl Plain for FileSystem {}
 
 /// `stat`, `lstat`, `fstat` and `newfstatat`.
 pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
-    let address = match general(call) {
-        (libc::SYS_fstat, [_, address, ..]) => address as u64,
-        (_, [folder, path, address, ..]) => {
-            name(call, &parts.files, folder, path).map(|()| address as u64)?
-        }
+    let (path, address) = match general(call) {
+        (libc::SYS_fstat, [_, address, ..]) => (None, address as u64),
+        (_, [folder, path, address, ..]) => (name(call, &parts.files, folder, path)?, address as u64),
     };
     call.perform()?;
 
@@ -82,7 +83,7 @@ pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let modified = Time { seconds: it.st_mtime, nanoseconds: it.st_mtime_nsec as u32 };
     let inode = Inode { device: it.st_dev, number: it.st_ino };
     let real = Status { inode, mode: it.st_mode, links: it.st_nlink, size: it.st_size as u64, modified };
-    let (shown, times) = real.shown(call, &parts.files);
+    let (shown, times) = real.shown(call, &parts.files, path);
 
     it.st_dev = shown.inode.device;
     it.st_ino = shown.inode.number;
@@ -100,7 +101,7 @@ pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
 /// `statx`. It gives the basic fields and the time of birth, whatever else the host's kernel knows.
 pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let [folder, path, flags, mask, address, _] = call.arguments;
-    name(call, &parts.files, folder as c_long, path as c_long)?;
+    let named = name(call, &parts.files, folder as c_long, path as c_long)?;
     call.perform_as(call.number, &[folder, path, flags, mask | u64::from(libc::STATX_BASIC_STATS), address])?;
 
     let host: libc::statx = call.memory.read(address)?;
@@ -113,7 +114,7 @@ pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
         size: host.stx_size,
         modified,
     };
-    let (shown, times) = real.shown(call, &parts.files);
+    let (shown, times) = real.shown(call, &parts.files, named);
 
     // SAFETY: it has only integers.
     let mut it: libc::statx = unsafe { std::mem::zeroed() };
@@ -176,7 +177,7 @@ pub(super) fn file_system(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
 
 pub(super) fn access(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let (_, [folder, path, ..]) = general(call);
-    name(call, &parts.files, folder, path).map(|()| Next::Pass)
+    name(call, &parts.files, folder, path).map(|_| Next::Pass)
 }
 
 /// `lseek` to data or to a hole. A file seems to have no holes, which lseek(2) allows.
@@ -203,8 +204,16 @@ pub(super) fn within_bound(disks: &Disks, result: u64) -> Next {
 }
 
 impl Status {
-    fn shown(self, call: &Call<'_>, disks: &Disks) -> (Self, OtherTimes) {
-        let file = disks.files.show(|shown| *shown.file(self.inode, self.links, wall_time(call)));
+    /// Without a `path`, the first argument of the call is the file's descriptor.
+    fn shown(self, call: &Call<'_>, disks: &Disks, path: Option<PathBuf>) -> (Self, OtherTimes) {
+        let file = disks.files.show(|shown| {
+            let file = shown.file(self.inode, self.links, wall_time(call));
+            file.is_checked_out.get_or_insert_with(|| {
+                path.or_else(|| path_of(call, call.int(0).into()).ok()).is_some_and(|it| is_checked_out(&it))
+            });
+            *file
+        });
+        let is_as_checked_out = file.is_checked_out == Some(true) && file.changed.is_none();
         let kind = FileType::from_raw_mode(self.mode);
         let is_folder = kind == FileType::Directory;
         let is_stored = is_folder || matches!(kind, FileType::RegularFile | FileType::Symlink);
@@ -214,7 +223,13 @@ impl Status {
         let proc = disks.root(call).devices.proc;
         let is_proc = self.inode == Inode { device: proc, number: 1 };
 
-        let modified = if has_real_time { file.modified.into() } else { self.modified };
+        let modified = if is_as_checked_out {
+            CHECKED_OUT
+        } else if has_real_time {
+            file.modified.into()
+        } else {
+            self.modified
+        };
         let times = OtherTimes {
             born: file.born.into(),
             changed: file.changed.map_or(modified, Time::from),
@@ -223,7 +238,8 @@ impl Status {
         let status = Self {
             inode: Inode { device: libc::makedev(0, file.device), number: file.number },
             mode: self.mode,
-            links: if is_proc { 1 } else { self.links },
+            // The links of a folder count the folders in it, also those that a listing leaves out.
+            links: if is_proc || is_folder && is_as_checked_out { 1 } else { self.links },
             size: if is_folder && self.inode.device != proc { BLOCK_BYTES } else { self.size },
             modified,
         };
@@ -249,6 +265,6 @@ impl From<SystemTime> for Time {
 }
 
 /// Notes the path of a call. Whether it may be null is for the kernel to say.
-fn name(call: &mut Call<'_>, disks: &Disks, folder: c_long, path: c_long) -> Result<(), Errno> {
-    if path == 0 { Ok(()) } else { disks.read_path(call, folder, path).map(drop) }
+fn name(call: &mut Call<'_>, disks: &Disks, folder: c_long, path: c_long) -> Result<Option<PathBuf>, Errno> {
+    if path == 0 { Ok(None) } else { disks.read_path(call, folder, path) }
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use regatta_types::{DiskFault, WriteMoment};
 
@@ -50,6 +51,27 @@ fn a_power_cut_keeps_inode_numbers_and_empties_tmp_and_run_and_shared_memory() {
     let machine = rig.power_cut(machine);
     assert_eq!(shell(&mut rig, machine, find), "");
     assert_eq!(shell(&mut rig, machine, "stat -c '%d %i %y' file"), number);
+}
+
+#[test]
+fn neither_a_checkout_nor_a_stored_run_nor_the_mounts_of_the_host_show() {
+    let look = "cd /regatta/project; ls; stat -c '%d %i %h %x %y %z' . page - /usr /tmp <page";
+    let seen =
+        [("/dev/shm".into(), false), (std::env::temp_dir(), true)].map(|(folder, has_run): (PathBuf, _)| {
+            let project = tempfile::tempdir_in(folder).unwrap();
+            fs::write(project.path().join("page"), "text").unwrap();
+            if has_run {
+                fs::create_dir_all(project.path().join("target/regatta")).unwrap();
+                fs::File::open(project.path().join("page")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+            }
+
+            let mut rig = Rig::new(1);
+            rig.project = project.path().to_owned();
+            let machine = rig.boot("a");
+            shell(&mut rig, machine, look)
+        });
+    assert!(seen[0].starts_with("page\n32 "), "{}", seen[0]);
+    assert_same_lines(&seen[0], &seen[1]);
 }
 
 #[test]

@@ -18,8 +18,9 @@ impl Mapping {
     }
 
     pub(super) fn of(process: impl fmt::Display) -> io::Result<Vec<Self>> {
-        let lines = fs::read(format!("/proc/{process}/maps"))?;
-        Ok(String::from_utf8_lossy(&lines).lines().filter_map(Self::parse).collect())
+        let folder = format!("/proc/{process}");
+        let lines = fs::read(format!("{folder}/maps"))?;
+        Ok(String::from_utf8_lossy(&lines).lines().filter_map(|line| Self::parse(line, &folder)).collect())
     }
 
     /// The bytes of its file that it shares at these addresses, if any.
@@ -30,13 +31,21 @@ impl Mapping {
         (self.is_shared && start < end).then(|| offset(start)..offset(end))
     }
 
-    fn parse(line: &str) -> Option<Self> {
+    fn parse(line: &str, folder: &str) -> Option<Self> {
         let hex = |text| u64::from_str_radix(text, 16).ok();
         let mut fields = line.split(' ');
         let (start, end) = fields.next()?.split_once('-')?;
+        let addresses = hex(start)?..hex(end)?;
+        let rights = fields.next()?;
+        // The mode of that link is that of the descriptor. Linux syncs nothing through a descriptor that cannot write.
+        let is_of_reader = || {
+            let link =
+                fs::symlink_metadata(format!("{folder}/map_files/{:x}-{:x}", addresses.start, addresses.end));
+            !rights.contains('w') && link.is_ok_and(|it| it.permissions().readonly())
+        };
         Some(Self {
-            addresses: hex(start)?..hex(end)?,
-            is_shared: fields.next()?.ends_with('s'),
+            is_shared: rights.ends_with('s') && !is_of_reader(),
+            addresses,
             offset: hex(fields.next()?)?,
             inode: fields.nth(1)?.parse().ok()?,
         })

@@ -68,6 +68,8 @@ static void write_at_risk(int source) {
     sync_file_range(written(old_file("at-risk/range", 0)), 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
     copy_file_range(source, &(off_t){0}, old_file("at-risk/copy", 0), NULL, 3, 0);
     msync(memcpy(mapped(old_file("at-risk/ms-async", 0), PROT_WRITE), "new", 3), 3, MS_ASYNC);
+    written(old_file("at-risk/msync-of-reader", 0));
+    msync(mapped(open("at-risk/msync-of-reader", O_RDONLY), PROT_READ), 3, MS_SYNC);
 
     old_file("at-risk/renamed", 0);
     fsync(written(old_file("draft", 0)));

@@ -28,13 +28,13 @@ fn a_power_cut_keeps_what_any_call_has_synced_and_can_lose_all_else() {
         rig.project = built.path().to_owned();
         let machine = rig.boot("a");
         let before = shell(&mut rig, machine, "/regatta/project/writes && grep -l new */*");
-        assert_eq!(before.lines().count(), 20, "{before}");
+        assert_eq!(before.lines().count(), 21, "{before}");
 
         let machine = rig.power_cut(machine);
         let after = shell(&mut rig, machine, "grep -l new */*");
         lost.extend(before.lines().filter(|file| !after.lines().any(|it| it == *file)).map(str::to_owned));
     }
-    let at_risk = ["close", "copy", "ms-async", "o-direct", "range", "renamed", "unnamed"];
+    let at_risk = ["close", "copy", "ms-async", "msync-of-reader", "o-direct", "range", "renamed", "unnamed"];
     assert_eq!(lost, at_risk.map(|name| format!("at-risk/{name}")).into());
 }
 

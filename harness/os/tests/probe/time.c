@@ -91,7 +91,23 @@ static void timers(void) {
     SHOW(timer_settime(timer, 0, &(struct itimerspec){.it_value = at(MS)}, NULL) ?: sem_wait(&rung));
 }
 
+// A process began after the moment before its `fork`, by the clock that `/proc` counts in.
+static void start_of_process(void) {
+    usleep(100000);
+    long before = now(CLOCK_BOOTTIME) / (10 * MS), started = 0;
+    fflush(stdout);
+    pid_t child = fork_or_exit();
+    if (child == 0) {
+        FILE *figures = fopen("/proc/self/stat", "r");
+        for (int field = 1; field < 22; field++) (void)!fscanf(figures, "%*s");
+        _exit(fscanf(figures, "%ld", &started) == 1 && before - 1 <= started && started <= now(CLOCK_BOOTTIME) / (10 * MS));
+    }
+    int status;
+    SHOW(waitpid(child, &status, 0) == child && WEXITSTATUS(status));
+}
+
 void probe_time(void) {
+    start_of_process();
     clocks();
     sleeps();
     timers();

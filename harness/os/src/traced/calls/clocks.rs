@@ -62,7 +62,7 @@ impl Kernel {
     pub(crate) fn clock_offset_ns(&self, machine: MachineId, clock: i32) -> Result<u64, Errno> {
         match Clock::of(clock)? {
             Clock::Wall => Ok((self.spec(machine).wall_offset_ns)()),
-            Clock::Uptime => Ok(UPTIME_NS),
+            Clock::Uptime => Ok(self.uptime_offset_ns(machine)),
             Clock::Processor => Err(Errno::INVAL),
         }
     }
@@ -75,10 +75,11 @@ impl Kernel {
     /// A thread of this machine is about to run.
     pub(crate) fn show_clocks(&self, machine: MachineId) {
         let wall_ns = (self.spec(machine).wall_offset_ns)();
+        let uptime_ns = self.uptime_offset_ns(machine);
         for id in 0..CLOCKS {
             let offset_ns = match Clock::of(id as i32) {
                 Ok(Clock::Wall) => Some(wall_ns),
-                Ok(Clock::Uptime) => Some(UPTIME_NS),
+                Ok(Clock::Uptime) => Some(uptime_ns),
                 Ok(Clock::Processor) | Err(_) => None,
             };
             self.page.set_offset(id, offset_ns);
@@ -192,7 +193,5 @@ fn sched_yield(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
         .into())
 }
 
-/// What the monotonic clocks read at the start of a run. Programs subtract timeouts from them, and take zero for "never".
-pub(crate) const UPTIME_NS: u64 = 86_400 * 1_000_000_000;
 /// As on a kernel without high-resolution timers. Go's monitor thread sleeps for 20 µs at a time, and would make most calls.
 const SLEEP_MIN: Duration = Duration::from_millis(1);

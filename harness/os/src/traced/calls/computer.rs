@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::UPTIME_NS;
 use crate::traced::host::{ARCH_SET_CPUID, PAGE_BYTES};
 use crate::traced::{Buffer, Call, MEMORY_BYTES, Memory, Next, Only, Outcome, Parts, Rule, rules};
 
@@ -87,7 +86,7 @@ fn mincore(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
 }
 
 fn uptime(call: &Call<'_>) -> Duration {
-    Duration::from_nanos(UPTIME_NS + call.now_ns())
+    Duration::from_nanos(call.uptime_offset_ns(call.machine) + call.now_ns())
 }
 
 const WORD_BYTES: usize = size_of::<u64>();

@@ -24,7 +24,6 @@ mod timers;
 
 use std::ffi::c_long;
 
-pub(super) use self::clocks::UPTIME_NS;
 pub(super) use self::futexes::Futexes;
 pub(super) use self::scheduling::Scheduling;
 pub(super) use self::timers::Timers;

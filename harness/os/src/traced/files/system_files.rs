@@ -83,9 +83,7 @@ pub(super) fn in_proc(call: &mut Call<'_>, disks: &Disks, path: &Path) -> Option
         return of_process(call, disks, path);
     }
 
-    let since_boot_ns =
-        call.now_ns().wrapping_add(call.clock_offset_ns(call.machine, libc::CLOCK_BOOTTIME).ok()?);
-    let since_boot = Duration::from_nanos(since_boot_ns);
+    let since_boot = Duration::from_nanos(call.now_ns() + call.uptime_offset_ns(call.machine));
     Some(ProcFile::Text(match within {
         "cpuinfo" => (0..CORES).map(processor).collect(),
         "filesystems" => "nodev\tproc\nnodev\ttmpfs\n\text4\n".to_owned(),
@@ -107,19 +105,24 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
     }
     let real =
         || Some(String::from_utf8_lossy(&fs::read(disks.root(call).at(path).path()).ok()?).into_owned());
-    let is_own = path.starts_with(format!("/proc/{}", call.pid(call.process)));
+    // The tracer has forgotten a zombie.
+    let pid = path.iter().nth(2)?.to_str()?.parse().ok()?;
+    let id = call.find_thread(call.machine, pid).map(|thread| call.thread(thread).process);
+    let process = id.map(|id| call.process(id));
     // To the kernel, each living process is stopped by its tracer.
-    let state = |is_zombie| match (is_zombie, is_own) {
-        (true, _) => "Z (zombie)",
-        (false, true) => "R (running)",
-        (false, false) => "S (sleeping)",
+    let state = |is_zombie| match process {
+        _ if is_zombie => "Z (zombie)",
+        _ if id == Some(call.process) => "R (running)",
+        Some(process) if process.signals.is_stopped => "T (stopped)",
+        _ => "S (sleeping)",
     };
+    let started_ns = call.uptime_offset_ns(call.machine) + process.map_or(0, |it| it.started_ns);
 
     Some(ProcFile::Text(match name {
         "cgroup" => "0::/\n".to_owned(),
         "maps" => inode_texts::mappings(call, disks, &real()?),
         "mountinfo" | "mounts" => mounts(call, disks, name == "mountinfo"),
-        "stat" => figures(&real()?, state)?,
+        "stat" => figures(&real()?, state, started_ns)?,
         "statm" => format!("{} {1} 0 0 0 {1} 0\n", MAPPED_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),
         "status" => status(&real()?, state),
         _ => return REAL.contains(&name).then_some(ProcFile::Real),
@@ -127,7 +130,7 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
 }
 
 /// The file `stat` of a process, with its fields numbered as in proc_pid_stat(5).
-fn figures(real: &str, state: impl Fn(bool) -> &'static str) -> Option<String> {
+fn figures(real: &str, state: impl Fn(bool) -> &'static str, started_ns: u64) -> Option<String> {
     let (start, fields) = real.rsplit_once(") ")?;
     let fields = (3..).zip(fields.split_whitespace()).map(|(number, field)| match number {
         3 => state(field == "Z")[..1].to_owned(),
@@ -135,6 +138,8 @@ fn figures(real: &str, state: impl Fn(bool) -> &'static str) -> Option<String> {
         4..=8 | 20 | 26..=28 | 38 | 45..=52 => field.to_owned(),
         // The usual priority.
         18 => "20".to_owned(),
+        // In hundredths of a second since the boot.
+        22 => (started_ns / 10_000_000).to_string(),
         23 => (MAPPED_KIB << 10).to_string(),
         24 => (RESIDENT_KIB / PAGE_KIB).to_string(),
         _ => "0".to_owned(),

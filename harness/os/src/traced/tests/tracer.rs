@@ -164,6 +164,18 @@ fn a_stopped_or_paused_program_stands_still_and_its_sleep_keeps_its_deadline() {
 }
 
 #[test]
+fn each_boot_has_its_own_uptime() {
+    let mut rig = Rig::new(1);
+    let uptime = |rig: &mut Rig, machine| rig.run(machine, &["cut", "-d.", "-f1", "/proc/uptime"]).stdout;
+    let [a, b] = ["a", "b"].map(|name| rig.boot(name));
+    let [first, other] = [a, b].map(|machine| uptime(&mut rig, machine));
+
+    let a = rig.power_cut(a);
+    let second = uptime(&mut rig, a);
+    assert!(first != other && first != second, "{first} {other} {second}");
+}
+
+#[test]
 fn a_signal_reaches_the_group_of_a_command_and_a_shutdown_leaves_no_process() {
     let mut rig = Rig::new(1);
     let machine = rig.boot("a");

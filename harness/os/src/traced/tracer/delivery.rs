@@ -24,7 +24,7 @@ pub(crate) struct Signals {
     pub(crate) at_parent_death: Option<i32>,
     /// Whether the run has sent it `SIGKILL`.
     pub(super) is_killed: bool,
-    pub(super) is_stopped: bool,
+    pub(crate) is_stopped: bool,
     /// Those that were last sent to the process, and not to one of its threads.
     for_any_thread: SignalSet,
     /// Those that another thread has taken, and that the main thread is to get.

@@ -42,6 +42,8 @@ pub(crate) struct Kernel {
     pub(super) launcher: Launcher,
     pub(super) watch: Watch,
     pub(crate) random: Random,
+    /// Draws the uptime of each machine.
+    pub(super) boots: Random,
     last_id: u64,
     _pinned: Option<Pinned>,
     _own_trap: Option<OwnTrap>,
@@ -51,6 +53,8 @@ pub(super) struct Machine {
     pub(super) spec: Arc<MachineSpec>,
     /// The parent of its commands and its orphans. It is `None` during the boot.
     pub(super) init: Option<Puppet>,
+    /// What its monotonic clocks add to the time since the start of the run.
+    pub(super) uptime_offset_ns: u64,
 }
 
 /// Numbers the processes of a run. A number is never used again.
@@ -65,6 +69,8 @@ pub(crate) struct Process {
     pub(crate) tracee: Tracee,
     /// Within its machine.
     pub(crate) pid: i32,
+    /// Since the start of the run.
+    pub(crate) started_ns: u64,
     /// The main thread comes first.
     pub(crate) threads: Vec<ThreadId>,
     /// Whether the main thread has called `exit`, and is only kept until the other threads have ended.
@@ -164,6 +170,7 @@ impl Kernel {
             launcher,
             watch,
             random: Random::apart(seed, "programs"),
+            boots: Random::apart(seed, "boots"),
             last_id: 0,
             _pinned: pinned,
             _own_trap: own_trap,

@@ -19,6 +19,7 @@ impl Kernel {
             child,
             tracee,
             pid: 0,
+            started_ns: self.now_ns(),
             threads: Vec::new(),
             has_lost_main: false,
             vfork_parent: None,

@@ -8,12 +8,17 @@ use super::{Kernel, Tracer};
 use crate::traced::host::Status;
 use crate::traced::{Argument, MachineId, MachineSpec, Puppet, bytes_of};
 
+/// The monotonic clocks of each boot have their own origin, from one to two days before the run. It is no nearer, because programs
+/// subtract timeouts from those clocks, and take zero for "never".
+const UPTIME_S_MIN: u64 = 86_400;
+
 impl Tracer {
     pub(crate) fn boot(&mut self, spec: MachineSpec) -> io::Result<MachineId> {
         let Self { kernel, parts } = self;
         let mut init = kernel.launcher.start_init(&spec.name)?;
         let id = MachineId(kernel.next_id());
-        kernel.machines.insert(id, Machine { spec: Arc::new(spec), init: None });
+        let uptime_offset_ns = (UPTIME_S_MIN + kernel.boots.below(UPTIME_S_MIN)) * 1_000_000_000;
+        kernel.machines.insert(id, Machine { spec: Arc::new(spec), init: None, uptime_offset_ns });
 
         let booted = parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init));
         kernel.machines.entry(id).and_modify(|machine| machine.init = Some(init));
@@ -55,6 +60,10 @@ impl Kernel {
         if let Some(machine) = self.machines.get(&machine) {
             self.threads.pause(machine.spec.group, is_paused);
         }
+    }
+
+    pub(crate) fn uptime_offset_ns(&self, machine: MachineId) -> u64 {
+        self.machines[&machine].uptime_offset_ns
     }
 
     pub(crate) fn memory_kib(&self, machine: MachineId) -> u64 {

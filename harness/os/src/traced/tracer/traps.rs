@@ -7,7 +7,6 @@ use std::ffi::OsString;
 use super::Kernel;
 use super::kernel::Thread;
 use crate::threads::ThreadId;
-use crate::traced::calls::UPTIME_NS;
 use crate::traced::host::{CPUID, Registers, SYSCALL_ADDRESS, Status};
 use crate::traced::{Buffer, SignalSet, bytes_of};
 
@@ -35,7 +34,8 @@ impl Kernel {
             [registers.rax, registers.rbx, registers.rcx, registers.rdx] =
                 [eax, ebx, ecx, edx].map(u64::from);
         } else {
-            let ticks = (UPTIME_NS + self.page.take_reading()) * TICKS_PER_NS;
+            let machine = self.machine_of(self.thread(id).process);
+            let ticks = (self.uptime_offset_ns(machine) + self.page.take_reading()) * TICKS_PER_NS;
             registers.rax = ticks & u64::from(u32::MAX);
             registers.rdx = ticks >> 32;
             if instruction == RDTSCP {

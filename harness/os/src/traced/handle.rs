@@ -76,7 +76,7 @@ impl Programs {
         self.with(|tracer| tracer.halt(machine));
     }
 
-    /// Stops all threads of a machine, or lets them go on. No program is told.
+    /// Stops all threads of a machine, or lets them go on. No parent is told, but the waits fail that `SIGSTOP` would end.
     pub fn pause(&self, machine: MachineId, is_paused: bool) {
         self.with(|tracer| tracer.kernel.pause(machine, is_paused));
     }

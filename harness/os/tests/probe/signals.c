@@ -2,10 +2,13 @@
 #include "probe.h"
 
 #include <cpuid.h>
+#include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/time.h>
 
 static volatile int count, taker;
@@ -168,7 +171,31 @@ static void traps(void) {
     SHOW(signal(SIGSEGV, SIG_DFL) == leave_fault);
 }
 
+// The child is stopped again and again, so a stop meets each wait at any speed.
+static void stops(void) {
+    fflush(stdout);
+    pid_t waiter = fork_or_exit();
+    if (waiter == 0) {
+        int ends[2];
+        char byte;
+        socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
+        setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){100}, sizeof(struct timeval));
+        SHOW(epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, -1));
+        SHOW(sigwaitinfo(only(SIGUSR2), NULL));
+        SHOW(read(ends[0], &byte, 1));
+        SHOW(poll(NULL, 0, 30));
+        exit(0);
+    }
+    while (waitpid(waiter, NULL, WNOHANG) == 0) {
+        kill(waiter, SIGSTOP);
+        usleep(2000);
+        kill(waiter, SIGCONT);
+        usleep(2000);
+    }
+}
+
 void probe_signals(void) {
+    stops();
     setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
     sigprocmask(SIG_SETMASK, only(0), NULL);
     each_signal();

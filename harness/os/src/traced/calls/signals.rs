@@ -77,7 +77,11 @@ fn timed_wait(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
             return Ok(Next::Done(signal));
         }
     }
-    if call.is_past(deadline) { Err(Errno::AGAIN) } else { Ok(for_signal().until(deadline).into()) }
+    if call.is_past(deadline) {
+        Err(Errno::AGAIN)
+    } else {
+        Ok(for_signal().until(deadline).failing_after_stop().into())
+    }
 }
 
 /// Remembers the handler of `SIGSEGV`, which a trapped instruction may remove.

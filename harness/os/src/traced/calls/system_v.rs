@@ -48,7 +48,9 @@ fn conclude(
 ) -> Outcome {
     match result {
         Err(Errno::AGAIN | Errno::NOMSG) if may_wait && !call.is_past(deadline) => {
-            Ok(Blocked::new(Reason::Lock, vec![Key::SystemV]).until(deadline).never_restarted().into())
+            let blocked = Blocked::new(Reason::Lock, vec![Key::SystemV]).until(deadline).never_restarted();
+            let is_of_semaphore = [libc::SYS_semop, libc::SYS_semtimedop].contains(&call.number);
+            Ok(if is_of_semaphore { blocked.failing_after_stop() } else { blocked }.into())
         }
         // The id was valid before the wait.
         Err(Errno::INVAL) if call.has_waited() => Err(Errno::IDRM),

@@ -69,7 +69,10 @@ impl Descriptors {
             return Err(Errno::AGAIN);
         }
         Ongoing::hold(call, description);
-        Ok(Blocked::new(Reason::Descriptor, vec![key]).until(deadline).into())
+        let blocked = Blocked::new(Reason::Descriptor, vec![key]).until(deadline);
+        // An error would hide the messages that the call has transferred.
+        let may_fail = deadline.is_some() && call.state::<Ongoing>().messages == 0;
+        Ok(if may_fail { blocked.failing_after_stop() } else { blocked }.into())
     }
 
     fn timeout(&self, description: &Description, direction: Direction) -> Option<Duration> {

@@ -109,6 +109,7 @@ pub(super) fn wait(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) -
         return Ok(Blocked::new(Reason::Events, keys)
             .until(deadline)
             .never_restarted()
+            .failing_after_stop()
             .with_mask(mask)
             .into());
     }

@@ -164,6 +164,22 @@ fn a_stopped_or_paused_program_stands_still_and_its_sleep_keeps_its_deadline() {
 }
 
 #[test]
+fn a_pause_fails_the_waits_that_a_stop_would_fail() {
+    let mut rig = Rig::new(1);
+    let machine = rig.boot("a");
+    // `epoll_wait` on a new `epoll`.
+    let child =
+        rig.spawn(machine, &["perl", "-e", "syscall(232, syscall(291, 0), $e = 'x' x 12, 1, -1); exit $!"]);
+    rig.run_for(SECOND);
+
+    rig.programs.pause(machine, true);
+    rig.run_for(SECOND);
+    assert_eq!(rig.status(child), None);
+    rig.programs.pause(machine, false);
+    assert_eq!(rig.finish(child).status.code(), Some(libc::EINTR));
+}
+
+#[test]
 fn each_boot_has_its_own_uptime() {
     let mut rig = Rig::new(1);
     let uptime = |rig: &mut Rig, machine| rig.run(machine, &["cut", "-d.", "-f1", "/proc/uptime"]).stdout;

@@ -52,6 +52,17 @@ pub(crate) struct Blocked {
     pub(super) on_signal: OnSignal,
     /// Replaces the thread's mask of signals during the wait.
     pub(super) mask: Option<SignalSet>,
+    pub(super) on_stop: OnStop,
+}
+
+/// What it does to a waiting call that its process is stopped and goes on.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum OnStop {
+    #[default]
+    WaitsOn,
+    Fails,
+    /// The stop has come.
+    HasFailed,
 }
 
 /// signal(7) lists which calls do what.
@@ -68,6 +79,7 @@ pub(super) enum OnSignal {
 pub(super) struct Attempt {
     pub(super) began_ns: u64,
     pub(super) has_waited: bool,
+    pub(super) on_stop: OnStop,
     pub(super) progress: usize,
     pub(super) state: Option<Box<dyn Any + Send>>,
 }
@@ -250,7 +262,12 @@ impl DerefMut for Call<'_> {
 
 impl Blocked {
     pub(crate) const fn new(reason: Reason, keys: Vec<Key>) -> Self {
-        Self { wait: Wait { keys, deadline_ns: None, reason }, on_signal: OnSignal::MayRestart, mask: None }
+        Self {
+            wait: Wait { keys, deadline_ns: None, reason },
+            on_signal: OnSignal::MayRestart,
+            mask: None,
+            on_stop: OnStop::WaitsOn,
+        }
     }
 
     pub(crate) const fn until(mut self, deadline_ns: Option<u64>) -> Self {
@@ -261,6 +278,12 @@ impl Blocked {
     /// After a signal handler, the call fails with `EINTR` even with `SA_RESTART`.
     pub(crate) const fn never_restarted(mut self) -> Self {
         self.on_signal = OnSignal::Fails;
+        self
+    }
+
+    /// The call fails with `EINTR` after `SIGSTOP` and `SIGCONT`, even without a handler. signal(7) lists such calls.
+    pub(crate) const fn failing_after_stop(mut self) -> Self {
+        self.on_stop = OnStop::Fails;
         self
     }
 

@@ -7,7 +7,7 @@ use std::mem::take;
 
 use rustix::io::Errno;
 
-use super::call::OnSignal;
+use super::call::{OnSignal, OnStop};
 use super::kernel::Thread;
 use super::trace::{Answer, Event};
 use super::{Blocked, Call, Kernel, Place, ProcessId};
@@ -131,7 +131,19 @@ impl Kernel {
         for other in self.process(id).threads.clone().into_iter().filter(|it| *it != first) {
             self.let_notice(other);
         }
+        self.fail_waits_for_stop(id);
         self.tell_parent(id);
+    }
+
+    /// Ends the waits that do not outlast a stop. Their threads learn of it when they run again.
+    pub(super) fn fail_waits_for_stop(&mut self, id: ProcessId) {
+        for waiting in self.process(id).threads.clone() {
+            let thread = self.thread_mut(waiting);
+            if thread.place != Place::Free && thread.attempt.on_stop == OnStop::Fails {
+                thread.attempt.on_stop = OnStop::HasFailed;
+                self.wake(Key::Traced(waiting));
+            }
+        }
     }
 
     pub(super) fn continue_process(&mut self, id: ProcessId) {

@@ -56,9 +56,11 @@ impl Tracer {
 }
 
 impl Kernel {
-    pub(crate) fn pause(&self, machine: MachineId, is_paused: bool) {
-        if let Some(machine) = self.machines.get(&machine) {
-            self.threads.pause(machine.spec.group, is_paused);
+    pub(crate) fn pause(&mut self, machine: MachineId, is_paused: bool) {
+        let Some(group) = self.machines.get(&machine).map(|it| it.spec.group) else { return };
+        self.threads.pause(group, is_paused);
+        if is_paused {
+            self.processes_of(machine).into_iter().for_each(|process| self.fail_waits_for_stop(process));
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::call::{Attempt, OnSignal};
+use super::call::{Attempt, OnSignal, OnStop};
 use super::delivery::Effect;
 use super::kernel::{Polling, Thread};
 use super::trace::{Answer, Event};
@@ -89,7 +89,11 @@ impl Tracer {
         let arguments = call.arguments;
         let has_waited = call.has_waited();
 
-        let outcome = (rule.handler)(&mut call, &mut self.parts);
+        let outcome = match (call.caller().attempt.on_stop, *call.progress()) {
+            (OnStop::HasFailed, 0) => Err(Errno::INTR),
+            (OnStop::HasFailed, done) => Ok(Next::Done(done as u64)),
+            _ => (rule.handler)(&mut call, &mut self.parts),
+        };
         if !call.traced.contains_key(&id) || call.is_dying() {
             return None;
         }
@@ -229,6 +233,7 @@ impl Call<'_> {
             self.caller().polling = Polling::default();
         }
         self.caller().attempt.has_waited = true;
+        self.caller().attempt.on_stop = blocked.on_stop;
         blocked.wait.keys.push(Key::Traced(self.thread));
         self.threads.wait_traced(self.thread, blocked.wait);
         Answer::Waits

@@ -93,7 +93,10 @@ impl SimMachine {
     }
 
     pub(in crate::world::sim) fn pause(&self, paused: bool) {
-        self.threads.pause(self.group, paused);
+        match self.id.get() {
+            Some(id) => self.run.tracer.pause(*id, paused),
+            None => self.threads.pause(self.group, paused),
+        }
     }
 
     /// Kills all of its processes.

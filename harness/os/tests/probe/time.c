@@ -91,6 +91,17 @@ static void timers(void) {
     SHOW(timer_settime(timer, 0, &(struct itimerspec){.it_value = at(MS)}, NULL) ?: sem_wait(&rung));
 }
 
+static volatile sig_atomic_t last_signal;
+static void note(int signal) { last_signal = signal; }
+
+static void processor_timer(int which, int number) {
+    signal(number, note);
+    long begun = now(CLOCK_PROCESS_CPUTIME_ID);
+    SHOW(setitimer(which, &(struct itimerval){.it_value = {0, 2000}}, NULL));
+    while (last_signal != number && now(CLOCK_PROCESS_CPUTIME_ID) < begun + 5L * SECOND) {}
+    SHOW(last_signal);
+}
+
 // A process began after the moment before its `fork`, by the clock that `/proc` counts in.
 static void start_of_process(void) {
     usleep(100000);
@@ -108,6 +119,8 @@ static void start_of_process(void) {
 
 void probe_time(void) {
     start_of_process();
+    processor_timer(ITIMER_PROF, SIGPROF);
+    processor_timer(ITIMER_VIRTUAL, SIGVTALRM);
     clocks();
     sleeps();
     timers();

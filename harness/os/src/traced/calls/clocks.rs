@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use crate::threads::{Key, Reason};
 use crate::traced::host::CLOCKS;
 use crate::traced::tracer::SLACK_NS;
-use crate::traced::{Blocked, Call, Kernel, MachineId, Next, Outcome, Parts, Rule, rules};
+use crate::traced::{Blocked, Call, Kernel, MachineId, Next, Outcome, Parts, ProcessId, Rule, rules};
 
 pub(super) const RULES: &[Rule] = rules![
     SYS_clock_gettime(Int, Hex) => clock_gettime,
@@ -67,6 +67,11 @@ impl Kernel {
         }
     }
 
+    /// A microsecond for each call of the process. With no time at all, a loop that waits for this clock would never end.
+    pub(super) fn processor_time_ns(&self, process: ProcessId) -> u64 {
+        self.process(process).calls * 1_000
+    }
+
     /// The time of a machine since 1970.
     pub(crate) fn wall(&self, machine: MachineId) -> Duration {
         Duration::from_nanos(self.now_ns().wrapping_add((self.spec(machine).wall_offset_ns)()))
@@ -105,9 +110,8 @@ impl Call<'_> {
         Ok(Some(if at_ns <= self.began_ns() { at_ns } else { at_ns + SLACK_NS }))
     }
 
-    /// A microsecond for each call of the process. With no time at all, a loop that waits for this clock would never end.
     pub(super) fn processor_time(&self) -> Duration {
-        Duration::from_micros(self.process(self.process).calls)
+        Duration::from_nanos(self.processor_time_ns(self.process))
     }
 
     fn read_clock(&self, clock: i32) -> Result<Duration, Errno> {

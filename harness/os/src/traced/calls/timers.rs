@@ -29,6 +29,8 @@ pub(crate) struct Timers {
     pub(crate) thread: ThreadId,
     all: BTreeMap<TimerId, Timer>,
     queue: BTreeSet<(u64, TimerId)>,
+    /// The timers that count the processor time of their process. Only a call of that process can make one due.
+    of_processor: BTreeSet<(ProcessId, u64, TimerId)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +76,7 @@ impl Timers {
     pub(crate) fn new(threads: &Threads) -> Self {
         // In a group of its own, it neither starves nor pauses.
         let thread = threads.add_traced(threads.add_group("timers", Preemption::at_wakes()), None);
-        Self { thread, all: BTreeMap::new(), queue: BTreeSet::new() }
+        Self { thread, all: BTreeMap::new(), queue: BTreeSet::new(), of_processor: BTreeSet::new() }
     }
 
     /// The timers of `setitimer` outlive an `execve`.
@@ -91,6 +93,13 @@ impl Timers {
     fn remove(&mut self, is_meant: impl Fn(TimerId) -> bool) {
         self.all.retain(|id, _| !is_meant(*id));
         self.queue.retain(|(_, id)| !is_meant(*id));
+        self.of_processor.retain(|(.., id)| !is_meant(*id));
+    }
+
+    /// The process whose processor time a timer counts, if it does.
+    fn counted(&self, id: TimerId) -> Option<ProcessId> {
+        let (TimerId::Interval(process, _) | TimerId::Posix(process, _)) = id else { return None };
+        (Clock::of(self.all[&id].clock) == Ok(Clock::Processor)).then_some(process)
     }
 
     fn timer(&mut self, id: TimerId) -> &mut Timer {
@@ -134,6 +143,22 @@ impl Kernel {
         );
     }
 
+    /// A process has made a call, and so has used some processor time.
+    pub(crate) fn ring_processor_timers(&mut self, process: ProcessId) {
+        let least = TimerId::Descriptor(0);
+        let due = (process, 0, least)..(process, self.processor_time_ns(process) + 1, least);
+        for (_, at_ns, id) in Vec::from_iter(self.timers.of_processor.range(due).copied()) {
+            let period_ns = self.timers.timer(id).period.as_nanos() as u64;
+            self.schedule(id, (period_ns > 0).then(|| at_ns.saturating_add(period_ns.max(TICK_NS))));
+
+            match id {
+                TimerId::Posix(_, number) => self.ring_posix(process, number, 0),
+                TimerId::Interval(_, libc::ITIMER_VIRTUAL) => self.send(process, libc::SIGVTALRM),
+                _ => self.send(process, libc::SIGPROF),
+            }
+        }
+    }
+
     fn ring_posix(&mut self, process: ProcessId, number: i32, missed: u64) {
         let id = TimerId::Posix(process, number);
         let SignalEvent { value, signal, notify, tid, .. } = self.timers.timer(id).event;
@@ -170,23 +195,32 @@ impl Kernel {
     }
 
     fn schedule(&mut self, id: TimerId, at_ns: Option<u64>) {
-        let timer = self.timers.timer(id);
-        // Computing takes no time, so a profiler's timer never rings.
-        let rings = Clock::of(timer.clock) != Ok(Clock::Processor);
-        if let Some(before_ns) = std::mem::replace(&mut timer.at_ns, at_ns) {
-            self.timers.queue.remove(&(before_ns, id));
+        let before_ns = std::mem::replace(&mut self.timers.timer(id).at_ns, at_ns);
+        if let Some(process) = self.timers.counted(id) {
+            if let Some(before_ns) = before_ns {
+                self.timers.of_processor.remove(&(process, before_ns, id));
+            }
+            return self.timers.of_processor.extend(at_ns.map(|at_ns| (process, at_ns, id)));
         }
 
-        self.timers.queue.extend(at_ns.filter(|_| rings).map(|at_ns| (at_ns, id)));
+        if let Some(before_ns) = before_ns {
+            self.timers.queue.remove(&(before_ns, id));
+        }
+        self.timers.queue.extend(at_ns.map(|at_ns| (at_ns, id)));
         if self.timers.queue.first().is_some_and(|(_, first)| *first == id) {
             self.wake(Key::Traced(self.timers.thread));
         }
     }
 
+    /// The time that the `at_ns` of a timer is compared with.
+    fn time_of(&self, id: TimerId) -> u64 {
+        self.timers.counted(id).map_or_else(|| self.now_ns(), |process| self.processor_time_ns(process))
+    }
+
     fn setting(&self, id: TimerId) -> Setting {
         let Timer { at_ns, period, .. } = self.timers.all[&id];
         // A timer that is due must not seem to be off.
-        let left_ns = at_ns.map_or(0, |at_ns| at_ns.saturating_sub(self.now_ns()).max(1_000));
+        let left_ns = at_ns.map_or(0, |at_ns| at_ns.saturating_sub(self.time_of(id)).max(1_000));
         Setting { period, first: Duration::from_nanos(left_ns) }
     }
 
@@ -195,7 +229,7 @@ impl Kernel {
         let before = self.setting(id);
         let first_ns = first.as_nanos() as u64;
         let at_ns =
-            offset_ns.map_or(self.now_ns() + first_ns, |offset_ns| first_ns.saturating_sub(offset_ns));
+            offset_ns.map_or(self.time_of(id) + first_ns, |offset_ns| first_ns.saturating_sub(offset_ns));
 
         let timer = self.timers.timer(id);
         timer.period = if first.is_zero() { Duration::ZERO } else { period };
@@ -286,7 +320,7 @@ fn timer_settime(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let id = posix_timer(call)?;
     let is_absolute = call.int(1) & libc::TIMER_ABSTIME != 0;
     let offset_ns =
-        call.clock_offset_ns(call.machine, call.timers.all[&id].clock).ok().filter(|_| is_absolute);
+        is_absolute.then(|| call.clock_offset_ns(call.machine, call.timers.all[&id].clock).unwrap_or(0));
 
     let before = call.set(id, setting, offset_ns);
     if old == 0 { Ok(Next::Done(0)) } else { before.write(call.memory, old, Duration::subsec_nanos) }
@@ -322,5 +356,7 @@ fn posix_timer(call: &Call<'_>) -> Result<TimerId, Errno> {
 // SAFETY: it has only integers, and no gap between them.
 unsafe impl Plain for SignalEvent {}
 
+/// Linux looks at the timers of processor time only at its ticks. With a shorter period, a handler's own calls would ring it again.
+const TICK_NS: u64 = 1_000_000;
 /// For each process. Linux has such a limit too, in `RLIMIT_SIGPENDING`.
 const TIMERS_MAX: i32 = 16_384;

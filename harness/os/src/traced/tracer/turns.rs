@@ -168,8 +168,8 @@ impl Kernel {
         thread.polling.calls += 1;
         thread.polling.spun = Duration::ZERO;
 
-        let Thread { process, registers, .. } = *thread;
-        let process = self.process_mut(process);
+        let Thread { process: process_id, registers, .. } = *thread;
+        let process = self.process_mut(process_id);
         if let Some(refusal) = &mut process.refused {
             refusal.has_fallen_back |= matches!(
                 registers.orig_rax.cast_signed(),
@@ -180,6 +180,7 @@ impl Kernel {
         if process.calls % CALLS_PER_REPORT == 1 {
             self.report_progress();
         }
+        self.ring_processor_timers(process_id);
     }
 
     /// When a thread goes on that yields now. It is polling, so each further yield lets twice as much time pass.

@@ -15,31 +15,40 @@ pub(super) const fn is_broadcast(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [127 | 255, 255, 255, 255]))
 }
 
+#[derive(Clone)]
+pub(super) struct Datagram {
+    pub(super) from: SocketAddr,
+    pub(super) to: IpAddr,
+    pub(super) data: Bytes,
+}
+
 #[derive(Default)]
 pub(super) struct Datagrams {
     /// The only address from which a connected socket receives.
     pub(super) peer: Option<SocketAddr>,
-    waiting: VecDeque<(SocketAddr, Bytes)>,
-    bytes: usize,
+    waiting: VecDeque<Datagram>,
+    /// What they count against the buffer.
+    pub(super) bytes: usize,
 }
 
 impl Datagrams {
     /// Returns whether there was room. An empty socket takes any datagram.
-    pub(super) fn push(&mut self, from: SocketAddr, data: Bytes, bytes_max: usize) -> bool {
-        let has_room = self.waiting.is_empty() || self.bytes + charged_bytes(data.len()) <= bytes_max;
+    pub(super) fn push(&mut self, datagram: Datagram, bytes_max: usize) -> bool {
+        let bytes = charged_bytes(datagram.data.len());
+        let has_room = self.waiting.is_empty() || self.bytes + bytes <= bytes_max;
         if has_room {
-            self.bytes += charged_bytes(data.len());
-            self.waiting.push_back((from, data));
+            self.bytes += bytes;
+            self.waiting.push_back(datagram);
         }
         has_room
     }
 
-    pub(super) fn first(&self) -> Option<&(SocketAddr, Bytes)> {
+    pub(super) fn first(&self) -> Option<&Datagram> {
         self.waiting.front()
     }
 
     pub(super) fn remove_first(&mut self) {
-        if let Some((_, data)) = self.waiting.pop_front() {
+        if let Some(Datagram { data, .. }) = self.waiting.pop_front() {
             self.bytes -= charged_bytes(data.len());
         }
     }

@@ -7,6 +7,7 @@
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/tcp.h>
+#include <netinet/udp.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
@@ -194,6 +195,53 @@ static void datagrams(void) {
     SHOW(recv(client, bytes, 1, 0));
 }
 
+static void second_listener(void) {
+    int first = socket(AF_INET, SOCK_STREAM, 0), second = socket(AF_INET, SOCK_STREAM, 0);
+    set_option(first, SOL_SOCKET, SO_REUSEADDR, 1);
+    set_option(second, SOL_SOCKET, SO_REUSEADDR, 1);
+    struct sockaddr_in address = bind_any(first);
+    SHOW(bind(second, AT(address)));
+    SHOW(listen(first, 0));
+    SHOW(listen(second, 0));
+
+    // The backlog has room for one connection, so the next handshake stays open.
+    int late = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    SHOW(connect(socket(AF_INET, SOCK_STREAM, 0), AT(address)));
+    await(first, POLLIN);
+    SHOW(connect(late, AT(address)));
+    SHOW(shutdown(late, SHUT_RDWR));
+    SHOW(option(late, SOL_SOCKET, SO_ERROR));
+    SHOW(ioctl(900, TCGETS, bytes));
+}
+
+// A server on all addresses answers from the one that it was asked at, and in two datagrams.
+static void answering(void) {
+    int server = socket(AF_INET, SOCK_DGRAM, 0), client = socket(AF_INET, SOCK_DGRAM, 0);
+    struct sockaddr_in address = {.sin_family = AF_INET}, from;
+    bind(server, AT(address));
+    getsockname(server, (struct sockaddr *)&address, &(socklen_t){sizeof address});
+    set_option(server, IPPROTO_IP, IP_PKTINFO, 1);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1);
+    SHOW(connect(client, AT(address)) ?: send(client, "abc", 3, 0));
+
+    struct {
+        struct cmsghdr header;
+        struct in_pktinfo info;
+        struct cmsghdr second;
+        uint16_t segment;
+    } control;
+    struct msghdr message = {&from, sizeof from, &(struct iovec){bytes, 3}, 1, &control, sizeof control, 0};
+    SHOW(recvmsg(server, &message, 0));
+    SHOW(ntohl(control.info.ipi_addr.s_addr) - INADDR_LOOPBACK);
+
+    control.second = (struct cmsghdr){CMSG_LEN(sizeof control.segment), SOL_UDP, UDP_SEGMENT};
+    control.segment = 2;
+    message.msg_controllen = sizeof control;
+    SHOW(sendmsg(server, &message, 0));
+    SHOW(recv(client, bytes, 9, 0));
+    SHOW(recv(client, bytes, 9, 0));
+}
+
 static void unix_addresses(void) {
     struct sockaddr_un address = {AF_UNIX, "socket"};
     int listener = socket(AF_UNIX, SOCK_STREAM, 0), client = socket(AF_UNIX, SOCK_STREAM, 0), status;
@@ -284,6 +332,8 @@ void probe_sockets(void) {
     socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
     stream(ends);
     datagrams();
+    second_listener();
+    answering();
     unix_addresses();
     rights();
     interfaces();

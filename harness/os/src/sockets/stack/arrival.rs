@@ -8,6 +8,7 @@ use crate::sockets::options::Protocol;
 use crate::sockets::packet::{Body, Packet, Segment};
 use crate::sockets::remarks::Remark;
 use crate::sockets::tcp::{Connection, State};
+use crate::sockets::udp::Datagram;
 
 impl Stack {
     pub fn handle_packet(&mut self, packet: &Packet) {
@@ -127,7 +128,8 @@ impl Stack {
 
         match (&packet.body, socket.map(|socket| &mut socket.role)) {
             (Body::Udp(data), Some(Role::Datagrams { datagrams, .. })) => {
-                if !datagrams.push(packet.from, data.clone(), bytes_max) {
+                let datagram = Datagram { from: packet.from, to: packet.to.ip(), data: data.clone() };
+                if !datagrams.push(datagram, bytes_max) {
                     self.output.push(Output::Overflow(packet.to));
                     self.remarks.add(Remark::Overflow, packet.to_host, packet.to);
                 }

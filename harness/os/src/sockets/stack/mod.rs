@@ -6,7 +6,7 @@ mod arrival;
 mod ports;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bytes::Bytes;
 use regatta_types::random::Random;
@@ -19,7 +19,7 @@ use super::packet::{Body, Packet};
 use super::pollers::Readiness;
 use super::remarks::{Remark, Remarks};
 use super::tcp::{Connection, LinuxState, State};
-use super::udp::{Datagrams, datagram_bytes_max, is_broadcast};
+use super::udp::{Datagram, Datagrams, datagram_bytes_max, is_broadcast};
 use crate::NodeIndex;
 use crate::threads::Key;
 
@@ -153,6 +153,7 @@ impl Stack {
 
     pub(crate) fn listen(&mut self, id: SocketId, backlog: i32) -> Result<(), Errno> {
         self.bind_if_needed(id)?;
+        self.check_listen(id)?;
         let wanted = usize::try_from(backlog).map_or(BACKLOG_MAX, |backlog| backlog.min(BACKLOG_MAX));
         match &mut self.socket(id)?.role {
             role @ Role::Unused => {
@@ -265,6 +266,17 @@ impl Stack {
         parts: &[&[u8]],
         to: Option<SocketAddr>,
     ) -> Result<usize, Errno> {
+        self.send_from(id, parts, to, None)
+    }
+
+    /// The same with the address that a datagram comes from, as `IP_PKTINFO` gives it.
+    pub(crate) fn send_from(
+        &mut self,
+        id: SocketId,
+        parts: &[&[u8]],
+        to: Option<SocketAddr>,
+        source: Option<IpAddr>,
+    ) -> Result<usize, Errno> {
         let now_ns = self.now_ns;
         let Socket { kind, role, .. } = self.sockets.get_mut(&id).ok_or(Errno::NETDOWN)?;
         match role {
@@ -290,7 +302,13 @@ impl Stack {
                 if let Some(error) = error.take() {
                     return Err(error);
                 }
-                let packet = self.address(id, to, Body::Udp(data.into()))?;
+                let mut packet = self.address(id, to, Body::Udp(data.into()))?;
+                if let Some(source) = source.filter(|it| !it.is_unspecified()) {
+                    if !self.hosts.can_bind(packet.from_host, source) || source.is_ipv4() != to.is_ipv4() {
+                        return Err(Errno::NETUNREACH);
+                    }
+                    packet.from.set_ip(source);
+                }
                 self.output.push(Output::Send(packet));
                 Ok(bytes)
             }
@@ -317,13 +335,19 @@ impl Stack {
                 if let Some(error) = error.take() {
                     return Err(error);
                 }
-                let (from, data) = datagrams.first().cloned().ok_or(Errno::AGAIN)?;
+                let Datagram { from, data, .. } = datagrams.first().cloned().ok_or(Errno::AGAIN)?;
                 if mode == ReceiveMode::Take {
                     datagrams.remove_first();
                 }
                 Ok((data, Some(from)))
             }
         }
+    }
+
+    /// The address to which the next datagram of a socket was sent.
+    pub(crate) fn next_destination(&self, id: SocketId) -> Option<IpAddr> {
+        let Role::Datagrams { datagrams, .. } = &self.sockets.get(&id)?.role else { return None };
+        datagrams.first().map(|it| it.to)
     }
 
     /// Removes bytes of a stream that were peeked at.
@@ -363,7 +387,7 @@ impl Stack {
             Role::Unused => Ok(0),
             Role::Listener { .. } => Err(Errno::INVAL),
             Role::Stream(stream) => Ok(stream.connection.unread()),
-            Role::Datagrams { datagrams, .. } => Ok(datagrams.first().map_or(0, |(_, data)| data.len())),
+            Role::Datagrams { datagrams, .. } => Ok(datagrams.first().map_or(0, |it| it.data.len())),
         }
     }
 

@@ -52,6 +52,18 @@ impl Stack {
         if others.any(|other| other.prevents(options, address)) { Err(Errno::ADDRINUSE) } else { Ok(()) }
     }
 
+    /// With `SO_REUSEADDR`, several sockets may bind an address, but only one may listen there.
+    pub(super) fn check_listen(&self, id: SocketId) -> Result<(), Errno> {
+        let Socket { kind, options, local: Some(address), role: Role::Unused, .. } = &self.sockets[&id]
+        else {
+            return Ok(());
+        };
+        let mut others =
+            self.bound(kind.host, kind.protocol, address.port()).filter_map(|(_, it)| it.binding());
+        let is_taken = others.any(|other| other.listens && other.prevents(options, *address));
+        if is_taken { Err(Errno::ADDRINUSE) } else { Ok(()) }
+    }
+
     pub(crate) fn choose_port(&mut self, kind: SocketKind) -> Result<u16, Errno> {
         let port = self.hosts.choose_port(|port| !self.ports.contains_key(&(kind.host, kind.protocol, port)));
         port.inspect_err(|_| self.remarks.add(Remark::NoPort, kind.host, kind.any_address()))

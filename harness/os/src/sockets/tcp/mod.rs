@@ -233,6 +233,11 @@ impl Connection {
     }
 
     pub(super) fn shut_down(&mut self, now_ns: u64, reads: bool, writes: bool) -> Result<(), Errno> {
+        // Programs end the `connect` of another thread that way.
+        if self.state == State::SynSent {
+            self.end(Some(Errno::CONNRESET));
+            return Ok(());
+        }
         if self.state != State::Established {
             return Err(Errno::NOTCONN);
         }

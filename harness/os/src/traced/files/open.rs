@@ -114,7 +114,7 @@ pub(super) fn control_device(call: &Call<'_>) -> Outcome {
     match u64::from(call.arguments[1] as u32) {
         libc::FIONREAD | libc::FIONBIO | libc::FIOCLEX | libc::FIONCLEX => Ok(Next::Pass),
         libc::FICLONE | libc::FICLONERANGE => Err(Errno::OPNOTSUPP),
-        _ => Err(Errno::NOTTY),
+        _ => call.duplicate(call.int(0)).and(Err(Errno::NOTTY)),
     }
 }
 

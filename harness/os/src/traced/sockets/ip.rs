@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
+use std::mem::offset_of;
 use std::net::{IpAddr, SocketAddr};
 
 use libc::{IPPROTO_IP, IPPROTO_IPV6};
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-use super::messages::{Ancillary, read_name, write_header, write_name};
+use super::messages::{Ancillary, read_ancillary, read_name, write_header, write_name};
 use crate::sockets::abi::addresses::{decode, encode};
 use crate::sockets::abi::events::bits;
 use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind};
@@ -37,6 +38,41 @@ pub(super) struct IpState {
     pub(super) begun: Option<(Vec<u8>, Option<SocketAddr>)>,
 }
 
+/// What the ancillary data of a datagram asks for. Its class and its number of hops change nothing in this network.
+#[derive(Default)]
+struct Sending {
+    source: Option<IpAddr>,
+    /// The data is cut into datagrams of this length.
+    segment_bytes: Option<usize>,
+}
+
+impl Sending {
+    fn of(items: &[Ancillary]) -> Result<Self, Errno> {
+        fn field<const BYTES: usize>(data: &[u8], offset: usize) -> Result<[u8; BYTES], Errno> {
+            data.get(offset..).and_then(|rest| rest.first_chunk().copied()).ok_or(Errno::INVAL)
+        }
+
+        let mut sending = Self::default();
+        for Ancillary { kind, data } in items {
+            match *kind {
+                (IPPROTO_IP, libc::IP_PKTINFO) => {
+                    sending.source =
+                        Some(field::<4>(data, offset_of!(libc::in_pktinfo, ipi_spec_dst))?.into());
+                }
+                (IPPROTO_IPV6, libc::IPV6_PKTINFO) => {
+                    sending.source = Some(IpAddr::from(field::<16>(data, 0)?).to_canonical());
+                }
+                (libc::SOL_UDP, libc::UDP_SEGMENT) => {
+                    sending.segment_bytes =
+                        Some(u16::from_ne_bytes(field(data, 0)?).into()).filter(|it| *it > 0);
+                }
+                _ => {}
+            }
+        }
+        Ok(sending)
+    }
+}
+
 impl IpSocket {
     pub(crate) fn is_tcp(&self) -> bool {
         self.kind.protocol == Protocol::Tcp
@@ -51,7 +87,6 @@ impl IpSocket {
         bits(readiness)
     }
 
-    /// Ancillary data is ignored: a node has one route to each receiver.
     pub(crate) fn send(
         &self,
         call: &mut Call<'_>,
@@ -83,7 +118,16 @@ impl IpSocket {
         if message.has(libc::MSG_MORE) && start.len() + bytes.len() <= u16::MAX.into() {
             state.begun = Some(([&start, bytes].concat(), to));
         } else {
-            descriptors.with_sockets(|it| it.stack.send(self.id, &[&start, bytes], to))?;
+            let Sending { source, segment_bytes } = Sending::of(&read_ancillary(call, message)?)?;
+            let mut rest = &[&start, bytes].concat()[..];
+            loop {
+                let (datagram, later) = rest.split_at(segment_bytes.unwrap_or(usize::MAX).min(rest.len()));
+                descriptors.with_sockets(|it| it.stack.send_from(self.id, &[datagram], to, source))?;
+                rest = later;
+                if rest.is_empty() {
+                    break;
+                }
+            }
         }
         Ok(bytes.len())
     }
@@ -160,9 +204,10 @@ impl IpSocket {
         message: &Message,
     ) -> Result<usize, Errno> {
         let mode = if message.has(libc::MSG_PEEK) { ReceiveMode::Peek } else { ReceiveMode::Take };
+        let to = descriptors.with_sockets(|it| it.stack.next_destination(self.id));
         let (bytes, from) =
             descriptors.with_sockets(|it| it.stack.receive(self.id, message.length(), mode))?;
-        let from = from.expect("a datagram has a sender");
+        let (from, to) = from.zip(to).expect("a datagram has both addresses");
         let fits = bytes.len().min(message.length());
         if call.memory.scatter(&message.buffers, 0, &bytes[..fits])? < fits {
             return Err(Errno::FAULT);
@@ -172,16 +217,12 @@ impl IpSocket {
             write_name(call, place, message.name_length_at, &encode(from, self.kind.is_v6))?;
         }
         let flags = if fits < bytes.len() { libc::MSG_TRUNC } else { 0 };
-        write_header(call, message, flags, &self.destination(descriptors, from)?)?;
+        write_header(call, message, flags, &self.destination(to))?;
         Ok(if message.has(libc::MSG_TRUNC) { bytes.len() } else { fits })
     }
 
-    /// The address that a datagram from this sender went to, if the program has asked for it. Servers of DNS and QUIC do.
-    fn destination(&self, descriptors: &Descriptors, from: SocketAddr) -> Result<Vec<Ancillary>, Errno> {
-        let ip = descriptors.with_sockets(|it| {
-            let bound = it.stack.local_address(self.id)?.ip();
-            Ok(if bound.is_unspecified() { it.stack.hosts.source(self.kind.host, from.ip()) } else { bound })
-        })?;
+    /// The address that a datagram went to, if the program has asked for it. Servers of DNS and QUIC do.
+    fn destination(&self, ip: IpAddr) -> Vec<Ancillary> {
         let state = self.state.lock();
         let is_on =
             |option| state.options.get(&option).is_some_and(|value| value.iter().any(|byte| *byte != 0));
@@ -206,7 +247,7 @@ impl IpSocket {
                 data: [index, ip.octets(), ip.octets()].concat(),
             });
         }
-        Ok(items)
+        items
     }
 }
 

@@ -130,7 +130,7 @@ pub(super) fn write_header(
     call.memory.write_list(header_at + offset_of!(msghdr, msg_controllen) as u64, &fields)
 }
 
-/// The ancillary data of a message that the kernel has just sent or received, and so has checked.
+/// The ancillary data of a message, up to the first item that is malformed.
 pub(super) fn read_ancillary(call: &Call<'_>, message: &Message) -> Result<Vec<Ancillary>, Errno> {
     let Some((header_at, control)) = message.header_at.zip(message.control) else { return Ok(Vec::new()) };
     let length: u64 = call.memory.read(header_at + offset_of!(msghdr, msg_controllen) as u64)?;

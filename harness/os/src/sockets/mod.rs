@@ -48,7 +48,7 @@ pub use packet::{Body, Packet, SEGMENT_BYTES, TcpHeader};
 pub use pollers::{EventLoop, LOOK_EVERY, PollerId};
 pub(crate) use pollers::{Registration, Source};
 pub use remarks::Remark;
-pub(crate) use stack::ReceiveMode;
+pub(crate) use stack::{Listed, ReceiveMode};
 pub use stack::{Output, SocketId};
 pub(crate) use tcp::LinuxState;
 

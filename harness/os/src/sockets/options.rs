@@ -17,7 +17,7 @@ pub enum Protocol {
 }
 
 /// What is fixed when a socket is opened.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SocketKind {
     pub host: NodeIndex,
     pub(crate) protocol: Protocol,

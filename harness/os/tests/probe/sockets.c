@@ -15,6 +15,7 @@
 #include <sys/ioctl.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -311,6 +312,37 @@ static void rights(void) {
     SHOW(read(tcp[0], bytes, 9));
 }
 
+// Prints the columns of a socket's line that are equal on every Linux. A tool finds that line by its inode.
+static void show_listed(const char *path, int number) {
+    struct stat status;
+    fstat(number, &status);
+    FILE *table = fopen(path, "r");
+    char local[40], peer[40], state[4], queues[20];
+    const char *columns = "%*s %[^:]:%*s %[^:]:%*s %s %s %*s %*s %*s %*s %lu";
+    for (char line[256]; fgets(line, sizeof line, table);) {
+        ino_t inode;
+        if (sscanf(line, columns, local, peer, state, queues, &inode) == 5 && inode == status.st_ino) {
+            printf("%s has %s %s %s %s\n", path, local, peer, state, queues);
+            break;
+        }
+    }
+    fclose(table);
+}
+
+static void tables(void) {
+    int ends[2], listener = socket(AF_INET, SOCK_STREAM, 0), receiver = socket(AF_INET, SOCK_DGRAM, 0);
+    bind_any(listener);
+    listen(listener, 1);
+    show_listed("/proc/net/tcp", listener);
+    bind_any(receiver);
+    show_listed("/proc/net/udp", receiver);
+
+    tcp_pair(ends);
+    SHOW(write(ends[0], "abc", 3));
+    await(ends[1], POLLIN);
+    show_listed("/proc/net/tcp", ends[1]);
+}
+
 static void interfaces(void) {
     struct ifaddrs *all;
     int has_localhost = 0;
@@ -336,5 +368,6 @@ void probe_sockets(void) {
     answering();
     unix_addresses();
     rights();
+    tables();
     interfaces();
 }

@@ -1,8 +1,9 @@
 //! The calls on a socket. Errors are those of Linux.
 //!
-//! `ports` decides which socket has which address, and `arrival` gives a packet to its socket.
+//! `ports` decides which socket has which address, `arrival` gives a packet to its socket, and `listing` describes all of a host.
 
 mod arrival;
+mod listing;
 mod ports;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,6 +13,7 @@ use bytes::Bytes;
 use regatta_types::random::Random;
 use rustix::io::Errno;
 
+pub(crate) use self::listing::Listed;
 pub(crate) use self::ports::Binding;
 use super::hosts::Hosts;
 use super::options::{Options, Protocol, SocketKind};

@@ -8,6 +8,7 @@
 //! | `rules` | lists the calls |
 //! | `root` | mounts the files of a machine |
 //! | `system_files` | the texts in `/etc`, `/proc` and `/sys` |
+//! | `socket_tables` | those in `/proc/net` |
 //! | `inode_texts` | the numbers of inodes in the links and lists of `/proc` |
 //! | `paths` | finds the file that a program's path names |
 //! | `open` | opens files, and keeps what the tracer needs of them |
@@ -25,6 +26,7 @@ mod open;
 mod paths;
 mod root;
 mod rules;
+mod socket_tables;
 mod status;
 mod system_files;
 mod transfer;

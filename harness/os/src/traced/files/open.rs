@@ -69,7 +69,7 @@ pub(super) fn open(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
 
     match FileType::from_raw_mode(status.st_mode) {
         FileType::RegularFile if status.st_dev == root.devices.proc => {
-            let Some(file) = system_files::in_proc(call, &parts.files, &path) else {
+            let Some(file) = system_files::in_proc(call, parts, &path) else {
                 parts.files.caller(call).note_hidden(&named);
                 return Err(Errno::NOENT);
             };

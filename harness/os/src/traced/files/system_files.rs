@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Disks, inode_texts, wall_time};
+use super::{Disks, inode_texts, socket_tables, wall_time};
 use crate::files::Inode;
-use crate::traced::{CORES, Call, DATA, MEMORY_BYTES, USER};
+use crate::traced::{CORES, Call, DATA, MEMORY_BYTES, Parts, USER};
 
 const USER_NAME: &str = "regatta";
 /// What each process seems to have mapped, and to hold in memory. The real figures do not repeat.
@@ -77,9 +77,15 @@ pub(super) fn in_sys() -> impl Iterator<Item = (String, String)> {
 }
 
 /// For the resolved path of a regular file. `None` if the program must not see it.
-pub(super) fn in_proc(call: &mut Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
+pub(super) fn in_proc(call: &mut Call<'_>, parts: &mut Parts, path: &Path) -> Option<ProcFile> {
     let within = path.strip_prefix("/proc").ok()?.to_str()?;
-    if within.starts_with(|first: char| first.is_ascii_digit()) {
+    let is_of_process = within.starts_with(|first: char| first.is_ascii_digit());
+    // `/proc/net` is a link into the folder of the caller.
+    if is_of_process && path.parent()?.ends_with("net") {
+        return socket_tables::named(call, parts, path.file_name()?.to_str()?).map(ProcFile::Text);
+    }
+    let disks = &parts.files;
+    if is_of_process {
         return of_process(call, disks, path);
     }
 
@@ -100,9 +106,6 @@ pub(super) fn in_proc(call: &mut Call<'_>, disks: &Disks, path: &Path) -> Option
 
 fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
     let name = path.file_name()?.to_str()?;
-    if path.parent()?.ends_with("net") {
-        return None;
-    }
     let real =
         || Some(String::from_utf8_lossy(&fs::read(disks.root(call).at(path).path()).ok()?).into_owned());
     // The tracer has forgotten a zombie.

@@ -53,6 +53,6 @@ fn a_program_that_gives_up_without_a_feature_has_met_a_limit() {
 fn a_failure_names_the_files_of_proc_that_were_hidden() {
     let mut rig = Rig::new(1);
     let machine = rig.boot("a");
-    assert!(!rig.run(machine, &["cat", "/proc/net/tcp"]).status.success());
-    assert!(rig.files.likely_causes().concat().contains("`/proc/net/tcp`"));
+    assert!(!rig.run(machine, &["cat", "/proc/net/snmp"]).status.success());
+    assert!(rig.files.likely_causes().concat().contains("`/proc/net/snmp`"));
 }

@@ -9,7 +9,7 @@ use regatta_scenario::model::{CommandLine, Probe, ProbeKind, RunCommand};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::child::{Child, Role};
 use super::files::{CommandFiles, CommandOf, Transcript};
@@ -23,6 +23,8 @@ use crate::http::Request;
 
 /// The pause before a probe that has failed is asked again.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// A command costs real time even in a simulation, so the pause before the next one grows to this share of the wait so far.
+const PAUSE_SHARE: f64 = 0.125;
 /// So much of a command's output is its answer.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// A shell exits with these statuses if it cannot execute or find a command.
@@ -147,6 +149,7 @@ pub(super) async fn ask_until(
     setup: &Setup,
 ) -> Result<Answer, NoAnswer> {
     let mut failure = "no answer".to_owned();
+    let begun = Instant::now();
     let succeeds = async {
         loop {
             match timeout(patience, ask(probe, transcript, setup)).await {
@@ -155,11 +158,17 @@ pub(super) async fn ask_until(
                 Ok(Err(NoAnswer::Failed(why))) => failure = why,
                 Err(_) => failure = format!("no answer in {} s", patience.as_secs_f64()),
             }
-            sleep(AGAIN_AFTER).await;
+            let is_command = matches!(probe.kind, ProbeKind::Command(_));
+            sleep(if is_command { growing_pause(begun.elapsed(), within) } else { AGAIN_AFTER }).await;
         }
     };
     let answer = timeout(within, succeeds).await;
     answer.map_err(|_| NoAnswer::Failed(format!("after {} s: {failure}", within.as_secs_f64())))?
+}
+
+/// It shrinks again towards the end, so that what has settled just in time still passes.
+fn growing_pause(waited: Duration, within: Duration) -> Duration {
+    waited.mul_f64(PAUSE_SHARE).min(within.saturating_sub(waited) / 2).max(AGAIN_AFTER)
 }
 
 /// Runs the command of a step or an expectation on this node, and returns the output without the white space around it.
@@ -250,4 +259,21 @@ impl Printed {
 
 fn without_file(error: std::io::Error) -> NoAnswer {
     NoAnswer::Broken(format!("the command gets no file for its output: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_tried_seldom_in_a_long_wait_and_once_more_just_before_its_end() {
+        let within = Duration::from_secs(60);
+        let next =
+            |waited: &Duration| Some(*waited + growing_pause(*waited, within)).filter(|at| *at < within);
+        let attempts = Vec::from_iter(std::iter::successors(Some(Duration::ZERO), next));
+
+        assert_eq!(attempts[5], 5 * AGAIN_AFTER);
+        assert!(attempts.len() <= 60, "{attempts:?}");
+        assert!(attempts[attempts.len() - 1] + AGAIN_AFTER >= within, "{attempts:?}");
+    }
 }

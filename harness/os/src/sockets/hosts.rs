@@ -75,7 +75,8 @@ impl Hosts {
         self.isolated.insert(host);
     }
 
-    pub(super) fn is_isolated(&self, host: NodeIndex) -> bool {
+    /// Whether a host has its own `localhost`, as each has that runs programs.
+    pub fn is_isolated(&self, host: NodeIndex) -> bool {
         self.isolated.contains(&host)
     }
 

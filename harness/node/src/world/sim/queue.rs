@@ -96,6 +96,23 @@ impl EventQueue {
         self.take(key)
     }
 
+    /// Removes the next event if it is a packet that is due and wanted.
+    pub(super) fn pop_packet(
+        &mut self,
+        now_ns: u64,
+        is_wanted: impl Fn(&Packet) -> bool,
+    ) -> Option<Box<Packet>> {
+        self.next_ns().filter(|due_ns| *due_ns <= now_ns)?;
+        let Reverse(key) = *self.keys.peek()?;
+        if !matches!(self.get_mut(key)?, SimEvent::Packet(packet) if is_wanted(packet)) {
+            return None;
+        }
+        let Some(SimEvent::Packet(packet)) = self.pop() else {
+            unreachable!("the next event is that packet")
+        };
+        Some(packet)
+    }
+
     fn take(&mut self, key: EventKey) -> Option<SimEvent> {
         let slot = &mut self.slots[key.slot];
         if slot.number != key.number {

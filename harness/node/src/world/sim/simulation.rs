@@ -350,7 +350,18 @@ impl Sim {
                 return self.with_streams(|network, time| network.happen(time, event));
             }
             Some(SimEvent::Packet(packet)) => {
-                self.system.with_sockets(|sockets| sockets.stack.handle_packet(&packet));
+                let now_ns = self.now_ns();
+                self.system.with_sockets(|sockets| {
+                    let stack = &mut sockets.stack;
+                    stack.handle_packet(&packet);
+                    // Each read of a program costs a stop, so all packets of an instant arrive before it runs.
+                    let mut queue = self.queue.lock();
+                    while let Some(packet) =
+                        queue.pop_packet(now_ns, |it| stack.hosts.is_isolated(it.to_host))
+                    {
+                        stack.handle_packet(&packet);
+                    }
+                });
                 return self.after_task();
             }
             Some(SimEvent::Socket(id)) => {

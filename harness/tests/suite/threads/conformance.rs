@@ -356,6 +356,10 @@ impl Calls {
                 let mut event = libc::epoll_event { events: (libc::EPOLLIN | mode) as u32, u64: 0 };
                 libc::epoll_ctl(poller, libc::EPOLL_CTL_ADD, polled.fd, &raw mut event);
                 self.note("epoll twice", [(); 2].map(|()| libc::epoll_wait(poller, &raw mut event, 1, 1)));
+                let operations =
+                    [libc::EPOLL_CTL_ADD, libc::EPOLL_CTL_DEL, libc::EPOLL_CTL_DEL, libc::EPOLL_CTL_MOD];
+                let results = operations.map(|it| libc::epoll_ctl(poller, it, polled.fd, &raw mut event));
+                self.note("epoll_ctl", results);
                 libc::close(poller);
             }
         }

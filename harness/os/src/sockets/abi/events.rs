@@ -1,6 +1,8 @@
 //! The bits of `epoll`, `poll` and `select`. The first two have the same bits.
 
-use std::ffi::c_short;
+use std::ffi::{c_int, c_short};
+
+use rustix::io::Errno;
 
 use crate::sockets::pollers::{Pollers, Readiness, Registration, Source};
 
@@ -16,6 +18,28 @@ pub(crate) fn bits(readiness: Readiness) -> u32 {
 }
 
 impl Pollers {
+    /// `epoll_ctl`.
+    pub(crate) fn control(
+        &mut self,
+        operation: c_int,
+        source: Source,
+        new: Registration,
+    ) -> Result<(), Errno> {
+        let old =
+            self.registrations(source).find(|it| (it.poller, it.descriptor) == (new.poller, new.descriptor));
+        match (operation, old.map(|old| old.events)) {
+            (libc::EPOLL_CTL_ADD, Some(_)) => return Err(Errno::EXIST),
+            (libc::EPOLL_CTL_MOD | libc::EPOLL_CTL_DEL, None) => return Err(Errno::NOENT),
+            (libc::EPOLL_CTL_MOD, Some(old)) if (old | new.events) & libc::EPOLLEXCLUSIVE as u32 != 0 => {
+                return Err(Errno::INVAL);
+            }
+            (libc::EPOLL_CTL_ADD | libc::EPOLL_CTL_MOD, _) => self.register(source, new),
+            (libc::EPOLL_CTL_DEL, _) => self.deregister_from(source, new.poller, new.descriptor),
+            _ => return Err(Errno::INVAL),
+        }
+        Ok(())
+    }
+
     /// `epoll_wait` has returned an event for this registration, whose flags decide when the next event may come.
     pub(crate) fn has_reported(&mut self, source: Source, registration: Registration) {
         if registration.events & libc::EPOLLONESHOT as u32 != 0 {

@@ -55,25 +55,9 @@ pub(super) fn control(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts
         _ => {}
     }
 
-    descriptors.with_sockets(|sockets| {
-        let pollers = &mut sockets.pollers;
-        let old = pollers
-            .registrations(target.source)
-            .find(|it| (it.poller, it.descriptor) == (poller, descriptor));
-        match (operation, old.map(|old| old.events)) {
-            (libc::EPOLL_CTL_ADD, Some(_)) => return Err(Errno::EXIST),
-            (libc::EPOLL_CTL_MOD | libc::EPOLL_CTL_DEL, None) => return Err(Errno::NOENT),
-            (libc::EPOLL_CTL_MOD, Some(old)) if (old | events) & libc::EPOLLEXCLUSIVE as u32 != 0 => {
-                return Err(Errno::INVAL);
-            }
-            (libc::EPOLL_CTL_ADD | libc::EPOLL_CTL_MOD, _) => {
-                pollers.register(target.source, Registration { poller, descriptor, events, token });
-            }
-            (libc::EPOLL_CTL_DEL, _) => pollers.deregister_from(target.source, poller, descriptor),
-            _ => return Err(Errno::INVAL),
-        }
-        Ok(Next::Done(0))
-    })
+    let registration = Registration { poller, descriptor, events, token };
+    descriptors.with_sockets(|it| it.pollers.control(operation, target.source, registration))?;
+    Ok(Next::Done(0))
 }
 
 pub(super) fn wait(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) -> Outcome {

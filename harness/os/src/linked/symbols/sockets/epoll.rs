@@ -6,6 +6,7 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use libc::epoll_event;
+use rustix::io::Errno;
 use rustix::net::{SocketAddrAny, SocketAddrUnix, getpeername, getsockname};
 
 use super::blocking::{Attempt, Blocked, retry};
@@ -96,15 +97,17 @@ impl Call<'_> {
             }
         };
 
-        done(socket.map(|socket| match event.filter(|_| operation != libc::EPOLL_CTL_DEL) {
-            Some(epoll_event { events, u64: token }) => {
-                let registration = Registration { poller, descriptor: number, events, token };
-                self.sockets.pollers.register(Source::Socket(socket), registration);
-            }
-            None => {
-                self.sockets.pollers.deregister_from(Source::Socket(socket), poller, number);
+        done(socket.and_then(|socket| {
+            let is_removal = operation == libc::EPOLL_CTL_DEL;
+            let epoll_event { events, u64: token } = event
+                .or_else(|| is_removal.then_some(epoll_event { events: 0, u64: 0 }))
+                .ok_or(Errno::FAULT)?;
+            let registration = Registration { poller, descriptor: number, events, token };
+            self.sockets.pollers.control(operation, Source::Socket(socket), registration)?;
+            if is_removal {
                 self.sockets.stack.end_chunks(socket);
             }
+            Ok(())
         }))
     }
 

@@ -206,7 +206,8 @@ impl TracedCaller {
         }
 
         let kept = metadata.modified().ok().filter(|time| !self.files.is_real(*time));
-        if kept.is_none() {
+        // To inotify, that is a write. So a file gets its time only if the program has written it too.
+        if kept.is_none() && metadata.is_file() && effect != Effect::Creates {
             // If this fails, `stat` still shows the right time.
             let _not_owned = file.set_time(&metadata, self.now);
         }

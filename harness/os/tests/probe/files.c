@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/inotify.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -211,6 +212,16 @@ static void dating(void) {
     unlink("dated");
 }
 
+static void watching(void) {
+    int notices = inotify_init1(IN_NONBLOCK);
+    char events[256];
+    SHOW(mkdir("spool", 0700) ?: inotify_add_watch(notices, "spool", IN_MODIFY));
+    SHOW(close(open("spool/a", O_CREAT | O_WRONLY, 0600)) ?: rename("spool/a", "spool/b") ?: unlink("spool/b"));
+    SHOW(read(notices, events, sizeof events));
+    close(notices);
+    rmdir("spool");
+}
+
 // Removes each entry as soon as it is listed, with a buffer that needs many calls.
 static void listing(void) {
     _Alignas(struct dirent64) char buffer[256];
@@ -283,6 +294,7 @@ void probe_files(void) {
     naming();
     asking();
     dating();
+    watching();
     listing();
     locking();
 }

@@ -287,6 +287,21 @@ static void locking(void) {
     close(file);
 }
 
+// Both hold a shared lock, and both ask for the whole. That ends only because each request first gives its own lock up.
+static void upgrading(void) {
+    int own = open("file", O_RDWR), other = open("file", O_RDWR);
+    SHOW(flock(own, LOCK_SH) ?: flock(other, LOCK_SH));
+    fflush(stdout);
+    pid_t child = fork_or_exit();
+    if (child == 0) _exit(flock(other, LOCK_EX) ?: flock(other, LOCK_UN));
+
+    usleep(10000);
+    SHOW(flock(own, LOCK_EX) ?: flock(own, LOCK_UN));
+    SHOW(waitpid(child, NULL, 0) == child);
+    close(own);
+    close(other);
+}
+
 void probe_files(void) {
     opening();
     writing();
@@ -297,4 +312,5 @@ void probe_files(void) {
     watching();
     listing();
     locking();
+    upgrading();
 }

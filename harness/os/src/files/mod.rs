@@ -69,7 +69,7 @@ pub use nodes::{Crash, CrashedDisks, Files, Loss};
 pub(crate) use reach::Storing;
 pub(crate) use record_locks::{Access, RecordLock};
 pub use remover::Remover;
-pub(crate) use shown::SHOWN_MAX;
+pub(crate) use shown::{SHOWN_MAX, WRITTEN_BYTES_MAX};
 pub(crate) use syncs::{Pace, SlowSyncs, Syncing};
 pub use temporary::{temporary_folder, without_temporary_names};
 pub(crate) use times::{Reading, Subject, Times};

@@ -20,6 +20,8 @@ const FIRST_DEVICE: u32 = 32;
 const FIRST_INODE: u64 = 1_000;
 /// About 100 MiB. The tracer ends a run that meets more files.
 pub(crate) const SHOWN_MAX: usize = 1 << 20;
+/// The tracer ends a run whose programs keep more in files. Writing takes hardly any virtual time, so no `timeout` would.
+pub(crate) const WRITTEN_BYTES_MAX: u64 = 3 << 29;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
@@ -28,6 +30,8 @@ pub(crate) struct Shown {
     devices: BTreeMap<u64, Device>,
     devices_met: u32,
     files: BTreeMap<Inode, ShownFile>,
+    /// At least the sum of [`ShownFile::written_bytes`]. Files that are gone are taken off only when this is too high.
+    written_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -51,6 +55,8 @@ pub(crate) struct ShownFile {
     pub(crate) accessed: Option<SystemTime>,
     /// Whether its time comes from a checkout. The first `stat` finds that out.
     pub(crate) is_checked_out: Option<bool>,
+    /// What writes have added to it. A hole takes no room.
+    written_bytes: u64,
     is_removed: bool,
     is_unsynced: bool,
     is_mapped: bool,
@@ -75,6 +81,7 @@ impl Shown {
                 changed: None,
                 accessed: None,
                 is_checked_out: None,
+                written_bytes: 0,
                 is_removed: links == 0,
                 is_unsynced: false,
                 is_mapped: false,
@@ -133,6 +140,24 @@ impl Shown {
         file.is_unsynced = true;
     }
 
+    /// A file has this length after a change that wrote so many bytes.
+    pub(super) fn write(&mut self, inode: Inode, bytes: u64, len: u64) {
+        let Some(file) = self.files.get_mut(&inode) else { return };
+        let before = file.written_bytes;
+        file.written_bytes = (before + bytes).min(len);
+        self.written_bytes += file.written_bytes.saturating_sub(before);
+
+        if self.has_too_much() {
+            // A removed file counts while it is being written.
+            let kept = self.files.iter().filter(|(of, file)| !file.is_removed || **of == inode);
+            self.written_bytes = kept.map(|(_, file)| file.written_bytes).sum();
+        }
+    }
+
+    pub(crate) const fn has_too_much(&self) -> bool {
+        self.written_bytes > WRITTEN_BYTES_MAX
+    }
+
     pub(super) fn map(&mut self, inode: Inode) {
         self.files.entry(inode).and_modify(|file| file.is_mapped = true);
     }
@@ -158,5 +183,28 @@ impl Shown {
             self.forget(*inode);
             self.files.extend(known.get(id).map(|file| (*inode, *file)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_stays_written_counts_towards_the_bound() {
+        const GIB: u64 = 1 << 30;
+        let now = SystemTime::UNIX_EPOCH;
+        let [sparse, removed, rewritten, last] = [1, 2, 3, 4].map(|number| Inode { device: 1, number });
+        let mut shown = Shown::default();
+        let write = |shown: &mut Shown, inode, bytes, len| {
+            shown.change(inode, 1, now, now);
+            shown.write(inode, bytes, len);
+            shown.has_too_much()
+        };
+
+        assert!(!write(&mut shown, sparse, 1, 100 * GIB) && !write(&mut shown, removed, GIB, GIB));
+        shown.unlink(removed, 1, now);
+        assert!((0..3).all(|_| !write(&mut shown, rewritten, GIB, GIB)));
+        assert!(write(&mut shown, last, GIB, GIB));
     }
 }

@@ -122,8 +122,9 @@ impl TracedCaller {
             {
                 self.files.show(|shown| shown.link(Inode::of(&file), self.now));
             }
+            let written = if matches!(call, Call::Write { .. }) { result.unsigned_abs() as u64 } else { 0 };
             for (file, effect) in changed.into_iter().filter(|(_, effect)| *effect != Effect::Keeps) {
-                self.date(&file, effect, matches!(call, Call::Other(_)));
+                self.date(&file, effect, written, matches!(call, Call::Other(_)));
             }
             Ok(result)
         });
@@ -199,7 +200,7 @@ impl TracedCaller {
         self.files.lock().programs.reach.note(&self.node, storing);
     }
 
-    fn date(&self, file: &Subject, effect: Effect, must_compare: bool) {
+    fn date(&self, file: &Subject, effect: Effect, written_bytes: u64, must_compare: bool) {
         let Ok(metadata) = file.metadata() else { return };
         if must_compare && let Some(found) = Found::of(&metadata) {
             found.with(Disk::has_changed);
@@ -218,6 +219,7 @@ impl TracedCaller {
                 shown.file(inode, metadata.nlink(), self.now).accessed = Some(self.now);
             }
             shown.change(inode, metadata.nlink(), kept.unwrap_or(self.now), self.now);
+            shown.write(inode, written_bytes, metadata.len());
         });
     }
 }

@@ -9,7 +9,7 @@ use regatta_types::WriteMoment;
 use rustix::io::Errno;
 
 use super::Disks;
-use crate::files::{Inode, Made, Syncing, Waiting};
+use crate::files::{Inode, Made, Syncing, WRITTEN_BYTES_MAX, Waiting};
 use crate::threads::Reason;
 use crate::traced::{Blocked, Call, Next, Outcome};
 
@@ -81,6 +81,9 @@ fn answer(call: &Call<'_>, disks: &Disks, made: &Made) -> Outcome {
     match made.result {
         Err(Errno::NOSPC | Errno::DQUOT) if !disks.caller(call).has_full_disk() => {
             Ok(Next::Limit("more room for files than the host has".to_owned()))
+        }
+        Ok(_) if disks.files.show(|shown| shown.has_too_much()) => {
+            Ok(Next::Limit(format!("more than {} MiB of written files", WRITTEN_BYTES_MAX >> 20)))
         }
         result => Ok(Next::Done(result? as u64)),
     }

@@ -75,12 +75,16 @@ fn a_hang_fails_a_run_and_makes_a_short_one_invalid() {
 fn a_kind_of_operation_that_never_recovers_fails_and_a_short_calm_cannot_tell() {
     let file = |keys: &str| store("read-only", &format!("{keys}\n{CRASH}")) + &client("sound");
     ends(&file(""), RUN, FAIL, &["the service does not recover: no `write` was answered"]);
+    ends(&file("").replace("sleep = '2s'", "sleep = '800ms'"), RUN, FAIL, &["the service does not recover"]);
     ends(&file("calm = '1s'"), RUN, INVALID, &["has not shown that the service recovers", "`calm`"]);
 }
 
 #[test]
 fn a_run_waits_for_a_sound_store_that_is_still_recovering_after_the_last_step() {
-    ends(&(store("recovers-slowly", CRASH) + &client("sound")), RUN, PASS, &["1 fault hit 1 node"]);
+    for audit in ["", "expect = [{ id = 'audit', run = { on = 'db', command = ['true'] } }]"] {
+        let file = store("recovers-slowly", &format!("{CRASH}\n{audit}")) + &client("sound");
+        ends(&file, RUN, PASS, &["1 fault hit 1 node"]);
+    }
 }
 
 #[test]

@@ -205,12 +205,12 @@ impl ScenarioRunner {
         if let Some(within) = calm_left.filter(|_| scenario.settled_for.is_some() && !has_failed()) {
             self.stops.during(self.resume_calm(within)).await;
         }
+        if scenario.calm.is_none() && !has_failed() {
+            self.stops.during(self.recovery_is_decided()).await;
+        }
         if !has_failed() {
             self.stops.during(self.run_expected_commands()).await;
             self.stops.during(self.probe_loads()).await;
-        }
-        if scenario.calm.is_none() && !has_failed() {
-            self.stops.during(self.recovery_is_decided()).await;
         }
     }
 

@@ -55,25 +55,23 @@ pub(super) fn judge(session: &Session, clients: &Clients<'_>, troubles: &Trouble
 
 /// Whether the clients keep trying a kind of operation that has not been answered since the last trouble.
 pub(crate) fn awaits_recovery(session: &Session) -> bool {
-    is_any_streak(session, |demand, streak| {
-        !streak.has_recovered && demand.clients.until.saturating_sub(streak.time.end) < RECOVERS_WITHIN
+    is_any_demand(session, |demand| {
+        demand.streaks().any(|streak| !streak.has_recovered && demand.time_since(&streak) < RECOVERS_WITHIN)
     })
 }
 
-/// Whether an outage after a trouble would leave a gap if the run ended now, and more time would close it.
+/// Whether the service may still be recovering from a fault or a step, and more time would tell.
 pub(crate) fn is_recovery_undecided(session: &Session) -> bool {
-    // An attempt that ends after the time to recover decides.
-    session.points.now() < Troubles::of(session).recovered().saturating_add(LONG_WAIT)
-        && is_any_streak(session, |demand, streak| match demand.judge_streak(streak) {
-            _ if demand.clients.until.saturating_sub(streak.time.end) >= LONG_WAIT => false,
-            Some(Shortfall { failure, .. }) => failure.is_none(),
-            // The clients go on until the verdict, so a short outage may yet become a gap.
-            None => streak.scope == Scope::All && streak.time.start + MOMENT / 2 <= streak.time.end,
-        })
+    let troubles = Troubles::of(session);
+    // The attempt that decides begins after the time to recover, and may be open until it counts as a hang.
+    let decided = troubles.recovered().saturating_add(RECOVERS_WITHIN);
+    troubles.last_change() < troubles.recovered()
+        && session.points.now() < decided
+        && is_any_demand(session, |demand| demand.is_undecided())
 }
 
-/// Whether no trouble is in force, and a streak of the history so far is such.
-fn is_any_streak(session: &Session, is_such: impl Fn(&Demand<'_>, &Streak<'_>) -> bool) -> bool {
+/// Whether no trouble is in force, and a demand on the history so far is such.
+fn is_any_demand(session: &Session, is_such: impl Fn(&Demand<'_>) -> bool) -> bool {
     let troubles = Troubles::of(session);
     let has_clients =
         super::implied::clients(&session.scenario, &session.options.behaviours).next().is_some();
@@ -84,7 +82,7 @@ fn is_any_streak(session: &Session, is_such: impl Fn(&Demand<'_>, &Streak<'_>) -
     let now = session.points.now();
     let history = collect_history(session, now);
     let clients = Clients::new(session, history.of_clients(), now);
-    Demand::all(session, &clients, &troubles).any(|demand| demand.streaks().any(|it| is_such(&demand, &it)))
+    Demand::all(session, &clients, &troubles).any(|demand| is_such(&demand))
 }
 
 /// The answers that the clients of one checker must get.
@@ -128,6 +126,8 @@ struct Streak<'a> {
     attempts: usize,
     /// From the start of the first to the end of the last.
     time: Range<Duration>,
+    /// When the last began.
+    last_begun: Duration,
     /// The result of the last.
     reason: &'a str,
     /// Whether the client gave the last one up.
@@ -152,6 +152,36 @@ impl<'a> Demand<'a> {
                 may_never_recover(session) || checker == LINEARIZABLE && session.scenario.has_added_faults();
             (share > 0.0 && !is_excused).then_some(Self { clients, troubles, checker, expectation, share })
         })
+    }
+
+    fn is_undecided(&self) -> bool {
+        let hang = self.hang();
+        let streaks = Vec::from_iter(self.streaks().map(|streak| (self.judge_streak(&streak), streak)));
+        if hang.iter().chain(streaks.iter().flat_map(|(judged, _)| judged)).any(|it| it.failure.is_some()) {
+            return false;
+        }
+
+        let operations = || self.clients.operations(self.checker);
+        let is_waiting = operations().any(|it| it.end == End::Open);
+        let is_served = operations().any(|it| is_answered(it) && begun(it) >= self.troubles.last_change());
+        let is_doubtful = |(judged, streak): &(Option<Shortfall>, Streak<'_>)| {
+            let is_recent = self.time_since(streak) < LONG_WAIT;
+            let is_bad = judged.is_some() || !streak.has_recovered;
+            match streak.scope {
+                // Of many keys, one that has failed may never be asked for again.
+                Scope::Key(_) => is_bad && is_recent && streak.attempts > 1,
+                Scope::Kind(_) => is_bad && (is_recent || is_waiting),
+                // The clients go on until the verdict, so a short outage may yet become a gap.
+                Scope::All => {
+                    (is_bad || streak.time.start + MOMENT / 2 <= streak.time.end) && (is_recent || is_waiting)
+                }
+            }
+        };
+        hang.is_some() || is_waiting && !is_served || streaks.iter().any(is_doubtful)
+    }
+
+    fn time_since(&self, streak: &Streak<'_>) -> Duration {
+        self.clients.until.saturating_sub(streak.time.end)
     }
 
     fn hang(&self) -> Option<Shortfall> {
@@ -202,6 +232,7 @@ impl<'a> Demand<'a> {
                 scope,
                 attempts: failed().count(),
                 time: failed().map(begun).min()?..Duration::from_nanos(last.ended_ns),
+                last_begun: failed().map(begun).max()?,
                 reason: failure_of(last)?,
                 is_given_up: matches!(last.end, End::GivenUp(_)),
                 has_recovered: last_answer >= last_change,
@@ -210,7 +241,7 @@ impl<'a> Demand<'a> {
     }
 
     fn judge_streak(&self, streak: &Streak<'_>) -> Option<Shortfall> {
-        let Streak { scope, attempts, time, reason, is_given_up, has_recovered } = streak;
+        let Streak { scope, attempts, time, last_begun, reason, is_given_up, has_recovered } = streak;
         let length = time.end.saturating_sub(time.start);
         let is_of_all = *scope == Scope::All;
         // A client that waits for each timeout makes few attempts.
@@ -235,7 +266,8 @@ impl<'a> Demand<'a> {
             time.end.as_secs_f64(),
             name_text(reason)
         );
-        if is_clear && time.end >= self.troubles.recovered() {
+        // An attempt that began while the service could still be down may fail although that is back.
+        if is_clear && *last_begun >= self.troubles.recovered() {
             let verdict = if *has_recovered { "has stopped answering" } else { "does not recover" };
             let kind = if let Scope::Kind(kind) = scope { Some((*kind).to_owned()) } else { None };
             let failure = Some(Kind::NoRecovery(kind));

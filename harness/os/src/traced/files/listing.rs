@@ -47,10 +47,7 @@ pub(super) fn list(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     entries.retain(|entry| entry.position >= start);
     let path = path_of(call, call.int(0).into())?;
     if path.starts_with(PROJECT) {
-        entries.retain(|entry| {
-            let path = path.join(OsStr::from_bytes(entry.name.as_bytes()));
-            !is_hidden(&path) && !parts.files.root(call).has_only_results(&path)
-        });
+        entries.retain(|entry| !is_hidden(call, &path.join(OsStr::from_bytes(entry.name.as_bytes()))));
     }
     entries.sort_unstable_by(|one, other| (one.position, &one.name).cmp(&(other.position, &other.name)));
 

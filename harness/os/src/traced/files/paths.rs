@@ -14,8 +14,8 @@ use rustix::io::Errno;
 
 use super::Disks;
 use super::root::Root;
-use crate::files::At;
-use crate::traced::{Call, PROJECT};
+use crate::files::{At, unfollowed};
+use crate::traced::{Call, Layout, PROJECT};
 
 /// Linux follows so many links in one path (path_resolution(7)).
 const LINKS_MAX: usize = 40;
@@ -42,7 +42,7 @@ impl Disks {
         call.record(path.as_os_str().as_bytes());
 
         let path = if path.is_absolute() { path } else { path_of(call, folder)?.join(path) };
-        if is_hidden(&path) {
+        if is_hidden(call, &path) {
             return Err(Errno::NOENT);
         }
         if !path.starts_with(&self.root(call).data) || path.iter().any(|name| name == "..") {
@@ -90,15 +90,10 @@ impl Root {
         statat(&self.folder, self.at(path).1, flags)
     }
 
-    /// Whether this folder of the project exists only for the results of runs. A failed run makes it, and its replay must not see that.
-    pub(super) fn has_only_results(&self, path: &Path) -> bool {
-        let Ok(within) = path.strip_prefix(PROJECT) else { return false };
-        let has_only_runs = || {
-            let entries = fs::read_dir(self.at(path).path());
-            entries.is_ok_and(|all| all.flatten().all(|entry| entry.file_name() == "regatta"))
-        };
-        ["results/runs", "target/regatta"].iter().any(|runs| within == Path::new(runs))
-            || within == Path::new("target") && has_only_runs()
+    /// Whether a checkout of the project has made the file at a path, and has given it its time.
+    pub(super) fn is_checked_out(&self, call: &Call<'_>, path: &Path, last: LastLink) -> bool {
+        // Most paths are the host's, and need not be resolved.
+        is_in_checkout(call, path) && self.resolve(call, path, last).is_ok_and(|it| is_in_checkout(call, &it))
     }
 
     fn link_at(&self, call: &Call<'_>, path: &Path) -> Option<PathBuf> {
@@ -130,14 +125,32 @@ pub(super) fn path_of(call: &Call<'_>, descriptor: c_long) -> Result<PathBuf, Er
     if path.is_absolute() { Ok(path) } else { Err(Errno::NOTDIR) }
 }
 
-/// Whether this is Python's cache for the project's own scripts. Any run outside of `sim` leaves it, and would change a replay.
-pub(super) fn is_hidden(path: &Path) -> bool {
-    is_checked_out(path) && path.iter().any(|name| name == "__pycache__")
+/// Whether a run has left this in the project, so that a replay would see more than the run that it repeats.
+///
+/// That is Python's cache for the project's own scripts, and the folders of stored runs.
+pub(super) fn is_hidden(call: &Call<'_>, path: &Path) -> bool {
+    let Ok(within) = path.strip_prefix(PROJECT) else { return false };
+    let Layout { project, writable, .. } = &call.spec(call.machine).layout;
+    let has = |name: &str| within.iter().any(|it| it == name);
+    let has_only_runs = |folder: PathBuf| {
+        let entries = unfollowed(|| fs::read_dir(&folder).map(|all| Vec::from_iter(all.flatten())));
+        entries.is_ok_and(|all| all.iter().all(|entry| entry.file_name() == "regatta"))
+            && !writable.contains(&folder)
+    };
+
+    has("__pycache__") && !has("site-packages")
+        || ["results/runs", "target/regatta"].iter().any(|runs| within.starts_with(runs))
+        || within == Path::new("target") && has_only_runs(project.join(within))
 }
 
-/// Whether this is of the project, and no installed package of Python. The cache of those holds the times of their files.
-pub(super) fn is_checked_out(path: &Path) -> bool {
-    path.starts_with(PROJECT) && path.iter().all(|name| name != "site-packages")
+/// Whether a path is in the project, by either name of that, and no part of an installation of Python. The caches of those hold
+/// the times of their files.
+fn is_in_checkout(call: &Call<'_>, path: &Path) -> bool {
+    let project = &call.spec(call.machine).layout.project;
+    let within =
+        path.strip_prefix(PROJECT).ok().or_else(|| project.parent().and(path.strip_prefix(project).ok()));
+    let is_of_python = |name: &OsStr| name == "site-packages" || name.as_bytes().starts_with(b"python3.");
+    within.is_some_and(|within| !within.iter().any(is_of_python))
 }
 
 pub(super) fn below_root(path: &Path) -> &Path {

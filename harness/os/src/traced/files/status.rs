@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{FileType, SeekFrom, fstat, seek};
 use rustix::io::Errno;
 
-use super::paths::{LastLink, is_checked_out, path_of};
+use super::paths::{LastLink, path_of};
 use super::{Disks, general, wall_time};
 use crate::files::{Inode, SHOWN_MAX};
 use crate::traced::{Call, Next, Outcome, Parts, Plain};
@@ -206,15 +206,17 @@ pub(super) fn within_bound(disks: &Disks, result: u64) -> Next {
 impl Status {
     /// Without a `path`, the first argument of the call is the file's descriptor.
     fn shown(self, call: &Call<'_>, disks: &Disks, path: Option<PathBuf>) -> (Self, OtherTimes) {
+        let kind = FileType::from_raw_mode(self.mode);
+        let last = if kind == FileType::Symlink { LastLink::Kept } else { LastLink::Followed };
         let file = disks.files.show(|shown| {
             let file = shown.file(self.inode, self.links, wall_time(call));
             file.is_checked_out.get_or_insert_with(|| {
-                path.or_else(|| path_of(call, call.int(0).into()).ok()).is_some_and(|it| is_checked_out(&it))
+                path.or_else(|| path_of(call, call.int(0).into()).ok())
+                    .is_some_and(|it| disks.root(call).is_checked_out(call, &it, last))
             });
             *file
         });
         let is_as_checked_out = file.is_checked_out == Some(true) && file.changed.is_none();
-        let kind = FileType::from_raw_mode(self.mode);
         let is_folder = kind == FileType::Directory;
         let is_stored = is_folder || matches!(kind, FileType::RegularFile | FileType::Symlink);
         let has_real_time =

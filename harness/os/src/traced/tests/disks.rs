@@ -55,7 +55,7 @@ fn a_power_cut_keeps_inode_numbers_and_empties_tmp_and_run_and_shared_memory() {
 
 #[test]
 fn neither_a_checkout_nor_a_stored_run_nor_the_mounts_of_the_host_show() {
-    let look = "cd /regatta/project; ls; stat -c '%d %i %h %x %y %z' . page - /usr /tmp <page";
+    let look = "cd /regatta/project; ls; ls -d target target/regatta; stat -c '%d %i %h %x %y %z' . page - /usr /tmp <page";
     let seen =
         [("/dev/shm".into(), false), (std::env::temp_dir(), true)].map(|(folder, has_run): (PathBuf, _)| {
             let project = tempfile::tempdir_in(folder).unwrap();

@@ -122,6 +122,12 @@ impl TracedCaller {
             {
                 self.files.show(|shown| shown.link(Inode::of(&file), self.now));
             }
+            // `RENAME_EXCHANGE` moves a file the other way too.
+            if let Call::Rename(from, _) = call
+                && let Ok(file) = fs::symlink_metadata(from.path())
+            {
+                self.files.show(|shown| shown.link(Inode::of(&file), self.now));
+            }
             let written = if matches!(call, Call::Write { .. }) { result.unsigned_abs() as u64 } else { 0 };
             for (file, effect) in changed.into_iter().filter(|(_, effect)| *effect != Effect::Keeps) {
                 self.date(&file, effect, written, matches!(call, Call::Other(_)));

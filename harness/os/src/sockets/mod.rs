@@ -51,6 +51,7 @@ pub use remarks::Remark;
 pub(crate) use stack::{Listed, ReceiveMode};
 pub use stack::{Output, SocketId};
 pub(crate) use tcp::LinuxState;
+pub(crate) use udp::is_broadcast;
 
 use crate::threads::Threads;
 

@@ -11,7 +11,7 @@ pub(super) const fn datagram_bytes_max(to: IpAddr) -> usize {
 }
 
 /// Whether it is the broadcast address of any network, or of the loopback range.
-pub(super) const fn is_broadcast(ip: IpAddr) -> bool {
+pub(crate) const fn is_broadcast(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [127 | 255, 255, 255, 255]))
 }
 

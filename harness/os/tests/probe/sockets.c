@@ -241,6 +241,10 @@ static void answering(void) {
     SHOW(sendmsg(server, &message, 0));
     SHOW(recv(client, bytes, 9, 0));
     SHOW(recv(client, bytes, 9, 0));
+    for (int length = 1000; length < 100000; length *= 70) {
+        message.msg_iov->iov_len = length;
+        SHOW(sendmsg(server, &message, 0));
+    }
 }
 
 static void unix_addresses(void) {

@@ -102,19 +102,21 @@ static void processor_timer(int which, int number) {
     SHOW(last_signal);
 }
 
-// A process began after the moment before its `fork`, by the clock that `/proc` counts in.
+// A process began around its `fork`, by the clock that `/proc` counts in. A zombie keeps that time.
 static void start_of_process(void) {
     usleep(100000);
     long before = now(CLOCK_BOOTTIME) / (10 * MS), started = 0;
-    fflush(stdout);
     pid_t child = fork_or_exit();
-    if (child == 0) {
-        FILE *figures = fopen("/proc/self/stat", "r");
-        for (int field = 1; field < 22; field++) (void)!fscanf(figures, "%*s");
-        _exit(fscanf(figures, "%ld", &started) == 1 && before - 1 <= started && started <= now(CLOCK_BOOTTIME) / (10 * MS));
-    }
-    int status;
-    SHOW(waitpid(child, &status, 0) == child && WEXITSTATUS(status));
+    if (child == 0) _exit(0);
+    waitid(P_PID, child, &(siginfo_t){0}, WEXITED | WNOWAIT);
+
+    char path[32];
+    sprintf(path, "/proc/%d/stat", child);
+    FILE *figures = fopen(path, "r");
+    for (int field = 1; field < 22; field++) (void)!fscanf(figures, "%*s");
+    SHOW(fscanf(figures, "%ld", &started));
+    SHOW(before - 1 <= started && started <= now(CLOCK_BOOTTIME) / (10 * MS));
+    waitpid(child, NULL, 0);
 }
 
 void probe_time(void) {

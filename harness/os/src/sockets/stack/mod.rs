@@ -305,9 +305,13 @@ impl Stack {
                     return Err(error);
                 }
                 let mut packet = self.address(id, to, Body::Udp(data.into()))?;
-                if let Some(source) = source.filter(|it| !it.is_unspecified()) {
-                    if !self.hosts.can_bind(packet.from_host, source) || source.is_ipv4() != to.is_ipv4() {
-                        return Err(Errno::NETUNREACH);
+                if let Some(source) = source.filter(|it| !it.is_unspecified() && it.is_ipv4() == to.is_ipv4())
+                {
+                    if !self.hosts.can_bind(packet.from_host, source) {
+                        return Err(if source.is_ipv4() { Errno::NETUNREACH } else { Errno::INVAL });
+                    }
+                    if self.hosts.is_local(source) && packet.to_host != packet.from_host {
+                        return Err(Errno::INVAL);
                     }
                     packet.from.set_ip(source);
                 }

@@ -119,13 +119,14 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
         Some(process) if process.signals.is_stopped => "T (stopped)",
         _ => "S (sleeping)",
     };
-    let started_ns = call.uptime_offset_ns(call.machine) + process.map_or(0, |it| it.started_ns);
+    // In the folder `task`, that is a thread.
+    let tid = path.parent()?.file_name()?.to_str()?.parse().unwrap_or(pid);
 
     Some(ProcFile::Text(match name {
         "cgroup" => "0::/\n".to_owned(),
         "maps" => inode_texts::mappings(call, disks, &real()?),
         "mountinfo" | "mounts" => mounts(call, disks, name == "mountinfo"),
-        "stat" => figures(&real()?, state, started_ns)?,
+        "stat" => figures(&real()?, state, call.start_ns(call.machine, tid))?,
         "statm" => format!("{} {1} 0 0 0 {1} 0\n", MAPPED_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),
         "status" => status(&real()?, state),
         _ => return REAL.contains(&name).then_some(ProcFile::Real),

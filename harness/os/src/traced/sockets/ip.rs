@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::mem::offset_of;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use libc::{IPPROTO_IP, IPPROTO_IPV6};
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use super::messages::{Ancillary, read_ancillary, read_name, write_header, write_name};
 use crate::sockets::abi::addresses::{decode, encode};
 use crate::sockets::abi::events::bits;
-use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind};
+use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind, is_broadcast};
 use crate::traced::Call;
 use crate::traced::descriptors::{Descriptors, Message};
 
@@ -120,6 +120,12 @@ impl IpSocket {
         } else {
             let Sending { source, segment_bytes } = Sending::of(&read_ancillary(call, message)?)?;
             let mut rest = &[&start, bytes].concat()[..];
+            // Linux builds one large datagram, and cuts that.
+            match segment_bytes {
+                _ if rest.len() > u16::MAX.into() => return Err(Errno::MSGSIZE),
+                Some(bytes) if rest.len() > bytes * SEGMENTS_MAX => return Err(Errno::INVAL),
+                _ => {}
+            }
             loop {
                 let (datagram, later) = rest.split_at(segment_bytes.unwrap_or(usize::MAX).min(rest.len()));
                 descriptors.with_sockets(|it| it.stack.send_from(self.id, &[datagram], to, source))?;
@@ -242,14 +248,18 @@ impl IpSocket {
         if let IpAddr::V4(ip) = ip
             && is_on((IPPROTO_IP, libc::IP_PKTINFO))
         {
+            // The address to answer from comes first.
+            let own = if is_broadcast(ip.into()) { Ipv4Addr::LOCALHOST } else { ip };
             items.push(Ancillary {
                 kind: (IPPROTO_IP, libc::IP_PKTINFO),
-                data: [index, ip.octets(), ip.octets()].concat(),
+                data: [index, own.octets(), ip.octets()].concat(),
             });
         }
         items
     }
 }
 
+/// `UDP_MAX_SEGMENTS` of Linux.
+const SEGMENTS_MAX: usize = 128;
 /// The number of the interface `lo`, in every network namespace.
 const LOOPBACK_INDEX: c_int = 1;

@@ -55,6 +55,8 @@ pub(super) struct Machine {
     pub(super) init: Option<Puppet>,
     /// What its monotonic clocks add to the time since the start of the run.
     pub(super) uptime_offset_ns: u64,
+    /// The uptime at which each thread began, by its id in the machine. That outlasts the thread, which may be a zombie.
+    pub(super) starts_ns: BTreeMap<i32, u64>,
 }
 
 /// Numbers the processes of a run. A number is never used again.
@@ -69,8 +71,6 @@ pub(crate) struct Process {
     pub(crate) tracee: Tracee,
     /// Within its machine.
     pub(crate) pid: i32,
-    /// Since the start of the run.
-    pub(crate) started_ns: u64,
     /// The main thread comes first.
     pub(crate) threads: Vec<ThreadId>,
     /// Whether the main thread has called `exit`, and is only kept until the other threads have ended.

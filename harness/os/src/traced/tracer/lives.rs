@@ -19,7 +19,6 @@ impl Kernel {
             child,
             tracee,
             pid: 0,
-            started_ns: self.now_ns(),
             threads: Vec::new(),
             has_lost_main: false,
             vfork_parent: None,
@@ -57,6 +56,7 @@ impl Kernel {
             may_have_signals: !status.pending().is_empty(),
             polling: Polling::default(),
         };
+        self.note_start(self.machine_of(process), thread.tid);
         self.traced.push(id, thread);
         self.process_mut(process).threads.push(id);
 

@@ -1,5 +1,6 @@
 //! Starts and ends a machine: the namespaces of one start of a node.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -18,7 +19,10 @@ impl Tracer {
         let mut init = kernel.launcher.start_init(&spec.name)?;
         let id = MachineId(kernel.next_id());
         let uptime_offset_ns = (UPTIME_S_MIN + kernel.boots.below(UPTIME_S_MIN)) * 1_000_000_000;
-        kernel.machines.insert(id, Machine { spec: Arc::new(spec), init: None, uptime_offset_ns });
+        kernel.machines.insert(
+            id,
+            Machine { spec: Arc::new(spec), init: None, uptime_offset_ns, starts_ns: BTreeMap::new() },
+        );
 
         let booted = parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init));
         kernel.machines.entry(id).and_modify(|machine| machine.init = Some(init));
@@ -66,6 +70,16 @@ impl Kernel {
 
     pub(crate) fn uptime_offset_ns(&self, machine: MachineId) -> u64 {
         self.machines[&machine].uptime_offset_ns
+    }
+
+    pub(super) fn note_start(&mut self, machine: MachineId, tid: i32) {
+        let uptime_ns = self.now_ns() + self.uptime_offset_ns(machine);
+        self.machines.entry(machine).and_modify(|it| _ = it.starts_ns.insert(tid, uptime_ns));
+    }
+
+    /// The uptime at which a thread began. `init` is as old as its machine.
+    pub(crate) fn start_ns(&self, machine: MachineId, tid: i32) -> u64 {
+        self.machines[&machine].starts_ns.get(&tid).copied().unwrap_or(0)
     }
 
     pub(crate) fn memory_kib(&self, machine: MachineId) -> u64 {

@@ -43,7 +43,7 @@ pub use hosts::Subnet;
 pub(crate) use options::{Options, Protocol, SocketKind};
 pub(crate) use owners::disown;
 pub use owners::losses;
-pub(crate) use packet::BUFFER_BYTES;
+pub(crate) use packet::{BUFFER_BYTES, Marks};
 pub use packet::{Body, Packet, SEGMENT_BYTES, TcpHeader};
 pub use pollers::{EventLoop, LOOK_EVERY, PollerId};
 pub(crate) use pollers::{Registration, Source};

@@ -28,9 +28,25 @@ pub enum Body {
     /// A segment of a connection.
     Tcp(Segment),
     /// A datagram.
-    Udp(Bytes),
+    Udp(Bytes, Marks),
     /// ICMP's answer to a datagram for a port that no socket has.
     PortUnreachable,
+}
+
+/// The fields of a datagram's header that its receiver can ask for. No router lies between two nodes, so none changes them.
+#[derive(Debug, Clone, Copy)]
+pub struct Marks {
+    /// The time to live, or the hop limit.
+    pub(crate) hops: u8,
+    /// The type of service, or the traffic class.
+    pub(crate) class: u8,
+}
+
+impl Default for Marks {
+    /// As by `net.ipv4.ip_default_ttl`.
+    fn default() -> Self {
+        Self { hops: 64, class: 0 }
+    }
 }
 
 #[derive(Debug, Clone, Default)]

@@ -5,6 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 
+use super::packet::Marks;
+
 /// The largest datagram for an address. The 16 bits of the length include the header of IPv4, but not that of IPv6.
 pub(super) const fn datagram_bytes_max(to: IpAddr) -> usize {
     if to.is_ipv4() { 65_507 } else { 65_527 }
@@ -19,6 +21,7 @@ pub(crate) const fn is_broadcast(ip: IpAddr) -> bool {
 pub(super) struct Datagram {
     pub(super) from: SocketAddr,
     pub(super) to: IpAddr,
+    pub(super) marks: Marks,
     pub(super) data: Bytes,
 }
 

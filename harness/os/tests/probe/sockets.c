@@ -247,6 +247,22 @@ static void answering(void) {
     }
 }
 
+static void marks(void) {
+    int server = socket(AF_INET, SOCK_DGRAM, 0), client = socket(AF_INET, SOCK_DGRAM, 0);
+    struct sockaddr_in address = bind_any(server);
+    SHOW(set_option(server, IPPROTO_IP, IP_RECVTTL, 1) ?: set_option(server, IPPROTO_IP, IP_RECVTOS, 1));
+    SHOW(set_option(client, IPPROTO_IP, IP_TTL, 7) ?: set_option(client, IPPROTO_IP, IP_TOS, 0x12));
+
+    // Room for both items, for a part of the first, and for none.
+    for (int *room = (int[]){48, 18, 8, 0}; *room; room++) {
+        long control[6] = {0};
+        struct msghdr message = {NULL, 0, &(struct iovec){bytes, 1}, 1, control, *room, 0};
+        sendto(client, "a", 1, 0, AT(address));
+        SHOW(recvmsg(server, &message, 0));
+        printf("%x %zu: %lx %lx %lx %lx\n", message.msg_flags, message.msg_controllen, control[0], control[2], control[3], control[5]);
+    }
+}
+
 static void unix_addresses(void) {
     struct sockaddr_un address = {AF_UNIX, "socket"};
     int listener = socket(AF_UNIX, SOCK_STREAM, 0), client = socket(AF_UNIX, SOCK_STREAM, 0), status;
@@ -370,6 +386,7 @@ void probe_sockets(void) {
     datagrams();
     second_listener();
     answering();
+    marks();
     unix_addresses();
     rights();
     tables();

@@ -25,7 +25,7 @@ impl Stack {
                 }
             }
             Body::Tcp(segment) => self.handle_segment(packet, segment),
-            Body::Udp(_) | Body::PortUnreachable => self.handle_datagram(packet),
+            Body::Udp(..) | Body::PortUnreachable => self.handle_datagram(packet),
         }
     }
 
@@ -127,14 +127,15 @@ impl Stack {
         let bytes_max = socket.as_ref().map_or(0, |socket| socket.options.datagram_buffer_bytes);
 
         match (&packet.body, socket.map(|socket| &mut socket.role)) {
-            (Body::Udp(data), Some(Role::Datagrams { datagrams, .. })) => {
-                let datagram = Datagram { from: packet.from, to: packet.to.ip(), data: data.clone() };
+            (Body::Udp(data, marks), Some(Role::Datagrams { datagrams, .. })) => {
+                let datagram =
+                    Datagram { from: packet.from, to: packet.to.ip(), marks: *marks, data: data.clone() };
                 if !datagrams.push(datagram, bytes_max) {
                     self.output.push(Output::Overflow(packet.to));
                     self.remarks.add(Remark::Overflow, packet.to_host, packet.to);
                 }
             }
-            (Body::Udp(_), _) => self.output.push(Output::Send(packet.reply(Body::PortUnreachable))),
+            (Body::Udp(..), _) => self.output.push(Output::Send(packet.reply(Body::PortUnreachable))),
             // Only a connected socket learns of it.
             (_, Some(Role::Datagrams { datagrams, error })) if datagrams.peer.is_some() => {
                 *error = Some(Errno::CONNREFUSED);

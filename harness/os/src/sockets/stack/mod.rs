@@ -17,7 +17,7 @@ pub(crate) use self::listing::Listed;
 pub(crate) use self::ports::Binding;
 use super::hosts::Hosts;
 use super::options::{Options, Protocol, SocketKind};
-use super::packet::{Body, Packet};
+use super::packet::{Body, Marks, Packet};
 use super::pollers::Readiness;
 use super::remarks::{Remark, Remarks};
 use super::tcp::{Connection, LinuxState, State};
@@ -244,7 +244,7 @@ impl Stack {
         let to_host = route.inspect_err(|_| self.remarks.add(Remark::Unreachable, host, to))?;
         // A program's `getaddrinfo` connects a UDP socket to each address that it sorts, and sends nothing.
         let only_asks =
-            protocol == Protocol::Udp && !matches!(body, Body::Udp(_)) && self.hosts.is_isolated(host);
+            protocol == Protocol::Udp && !matches!(body, Body::Udp(..)) && self.hosts.is_isolated(host);
         if self.hosts.is_local(to.ip()) && !is_bound_here && !only_asks {
             let remark = if to_host == host { Remark::Unbound(protocol) } else { Remark::ForeignLoopback };
             self.remarks.add(remark, host, to);
@@ -268,16 +268,17 @@ impl Stack {
         parts: &[&[u8]],
         to: Option<SocketAddr>,
     ) -> Result<usize, Errno> {
-        self.send_from(id, parts, to, None)
+        self.send_from(id, parts, to, None, Marks::default())
     }
 
-    /// The same with the address that a datagram comes from, as `IP_PKTINFO` gives it.
+    /// The same with what a program can choose of the header of a datagram.
     pub(crate) fn send_from(
         &mut self,
         id: SocketId,
         parts: &[&[u8]],
         to: Option<SocketAddr>,
         source: Option<IpAddr>,
+        marks: Marks,
     ) -> Result<usize, Errno> {
         let now_ns = self.now_ns;
         let Socket { kind, role, .. } = self.sockets.get_mut(&id).ok_or(Errno::NETDOWN)?;
@@ -304,7 +305,7 @@ impl Stack {
                 if let Some(error) = error.take() {
                     return Err(error);
                 }
-                let mut packet = self.address(id, to, Body::Udp(data.into()))?;
+                let mut packet = self.address(id, to, Body::Udp(data.into(), marks))?;
                 if let Some(source) = source.filter(|it| !it.is_unspecified() && it.is_ipv4() == to.is_ipv4())
                 {
                     if !self.hosts.can_bind(packet.from_host, source) {
@@ -350,10 +351,10 @@ impl Stack {
         }
     }
 
-    /// The address to which the next datagram of a socket was sent.
-    pub(crate) fn next_destination(&self, id: SocketId) -> Option<IpAddr> {
+    /// The address to which the next datagram of a socket was sent, and its marks.
+    pub(crate) fn next_header(&self, id: SocketId) -> Option<(IpAddr, Marks)> {
         let Role::Datagrams { datagrams, .. } = &self.sockets.get(&id)?.role else { return None };
-        datagrams.first().map(|it| it.to)
+        datagrams.first().map(|it| (it.to, it.marks))
     }
 
     /// Removes bytes of a stream that were peeked at.

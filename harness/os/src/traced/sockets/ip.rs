@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
-use std::mem::offset_of;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 
-use libc::{IPPROTO_IP, IPPROTO_IPV6};
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-use super::messages::{Ancillary, read_ancillary, read_name, write_header, write_name};
+use super::datagram_headers::{Sending, received};
+use super::messages::{read_ancillary, read_name, write_header, write_name};
 use crate::sockets::abi::addresses::{decode, encode};
 use crate::sockets::abi::events::bits;
-use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind, is_broadcast};
+use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind};
 use crate::traced::Call;
 use crate::traced::descriptors::{Descriptors, Message};
 
@@ -36,41 +35,6 @@ pub(super) struct IpState {
     pub(super) is_write_shut: bool,
     /// The start of a datagram, from calls with `MSG_MORE`, and its receiver.
     pub(super) begun: Option<(Vec<u8>, Option<SocketAddr>)>,
-}
-
-/// What the ancillary data of a datagram asks for. Its class and its number of hops change nothing in this network.
-#[derive(Default)]
-struct Sending {
-    source: Option<IpAddr>,
-    /// The data is cut into datagrams of this length.
-    segment_bytes: Option<usize>,
-}
-
-impl Sending {
-    fn of(items: &[Ancillary]) -> Result<Self, Errno> {
-        fn field<const BYTES: usize>(data: &[u8], offset: usize) -> Result<[u8; BYTES], Errno> {
-            data.get(offset..).and_then(|rest| rest.first_chunk().copied()).ok_or(Errno::INVAL)
-        }
-
-        let mut sending = Self::default();
-        for Ancillary { kind, data } in items {
-            match *kind {
-                (IPPROTO_IP, libc::IP_PKTINFO) => {
-                    sending.source =
-                        Some(field::<4>(data, offset_of!(libc::in_pktinfo, ipi_spec_dst))?.into());
-                }
-                (IPPROTO_IPV6, libc::IPV6_PKTINFO) => {
-                    sending.source = Some(IpAddr::from(field::<16>(data, 0)?).to_canonical());
-                }
-                (libc::SOL_UDP, libc::UDP_SEGMENT) => {
-                    sending.segment_bytes =
-                        Some(u16::from_ne_bytes(field(data, 0)?).into()).filter(|it| *it > 0);
-                }
-                _ => {}
-            }
-        }
-        Ok(sending)
-    }
 }
 
 impl IpSocket {
@@ -118,7 +82,9 @@ impl IpSocket {
         if message.has(libc::MSG_MORE) && start.len() + bytes.len() <= u16::MAX.into() {
             state.begun = Some(([&start, bytes].concat(), to));
         } else {
-            let Sending { source, segment_bytes } = Sending::of(&read_ancillary(call, message)?)?;
+            let peer = to.or_else(|| descriptors.with_sockets(|it| it.stack.peer_address(self.id).ok()));
+            let Sending { source, marks, segment_bytes } =
+                Sending::of(&state, &read_ancillary(call, message)?, peer.is_some_and(|it| it.is_ipv6()))?;
             let mut rest = &[&start, bytes].concat()[..];
             // Linux builds one large datagram, and cuts that.
             match segment_bytes {
@@ -128,7 +94,7 @@ impl IpSocket {
             }
             loop {
                 let (datagram, later) = rest.split_at(segment_bytes.unwrap_or(usize::MAX).min(rest.len()));
-                descriptors.with_sockets(|it| it.stack.send_from(self.id, &[datagram], to, source))?;
+                descriptors.with_sockets(|it| it.stack.send_from(self.id, &[datagram], to, source, marks))?;
                 rest = later;
                 if rest.is_empty() {
                     break;
@@ -210,10 +176,10 @@ impl IpSocket {
         message: &Message,
     ) -> Result<usize, Errno> {
         let mode = if message.has(libc::MSG_PEEK) { ReceiveMode::Peek } else { ReceiveMode::Take };
-        let to = descriptors.with_sockets(|it| it.stack.next_destination(self.id));
+        let header = descriptors.with_sockets(|it| it.stack.next_header(self.id));
         let (bytes, from) =
             descriptors.with_sockets(|it| it.stack.receive(self.id, message.length(), mode))?;
-        let (from, to) = from.zip(to).expect("a datagram has both addresses");
+        let (from, (to, marks)) = from.zip(header).expect("a datagram has a header");
         let fits = bytes.len().min(message.length());
         if call.memory.scatter(&message.buffers, 0, &bytes[..fits])? < fits {
             return Err(Errno::FAULT);
@@ -223,43 +189,10 @@ impl IpSocket {
             write_name(call, place, message.name_length_at, &encode(from, self.kind.is_v6))?;
         }
         let flags = if fits < bytes.len() { libc::MSG_TRUNC } else { 0 };
-        write_header(call, message, flags, &self.destination(to))?;
+        write_header(call, message, flags, &received(&self.state.lock(), to, marks))?;
         Ok(if message.has(libc::MSG_TRUNC) { bytes.len() } else { fits })
-    }
-
-    /// The address that a datagram went to, if the program has asked for it. Servers of DNS and QUIC do.
-    fn destination(&self, ip: IpAddr) -> Vec<Ancillary> {
-        let state = self.state.lock();
-        let is_on =
-            |option| state.options.get(&option).is_some_and(|value| value.iter().any(|byte| *byte != 0));
-        let index = LOOPBACK_INDEX.to_ne_bytes();
-
-        let mut items = Vec::new();
-        if is_on((IPPROTO_IPV6, libc::IPV6_RECVPKTINFO)) {
-            let ip = match ip {
-                IpAddr::V4(ip) => ip.to_ipv6_mapped(),
-                IpAddr::V6(ip) => ip,
-            };
-            items.push(Ancillary {
-                kind: (IPPROTO_IPV6, libc::IPV6_PKTINFO),
-                data: [&ip.octets()[..], &index].concat(),
-            });
-        }
-        if let IpAddr::V4(ip) = ip
-            && is_on((IPPROTO_IP, libc::IP_PKTINFO))
-        {
-            // The address to answer from comes first.
-            let own = if is_broadcast(ip.into()) { Ipv4Addr::LOCALHOST } else { ip };
-            items.push(Ancillary {
-                kind: (IPPROTO_IP, libc::IP_PKTINFO),
-                data: [index, own.octets(), ip.octets()].concat(),
-            });
-        }
-        items
     }
 }
 
 /// `UDP_MAX_SEGMENTS` of Linux.
 const SEGMENTS_MAX: usize = 128;
-/// The number of the interface `lo`, in every network namespace.
-const LOOPBACK_INDEX: c_int = 1;

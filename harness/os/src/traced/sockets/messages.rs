@@ -115,11 +115,13 @@ pub(super) fn write_header(
     let place = message.control.unwrap_or(Buffer { address: 0, length: 0 });
     let mut bytes = Vec::new();
     for Ancillary { kind: (level, kind), data } in items {
-        let length = size_of::<cmsghdr>() + data.len();
-        if bytes.len() + length > place.length as usize {
+        // An item is cut short if its header fits.
+        let room = (place.length as usize - bytes.len()).checked_sub(size_of::<cmsghdr>());
+        if room < Some(data.len()) {
             flags |= libc::MSG_CTRUNC;
-            break;
         }
+        let Some(data) = room.map(|room| &data[..room.min(data.len())]) else { break };
+        let length = size_of::<cmsghdr>() + data.len();
         bytes.extend([&length.to_ne_bytes()[..], &level.to_ne_bytes(), &kind.to_ne_bytes(), data].concat());
         bytes.resize(bytes.len().next_multiple_of(align_of::<cmsghdr>()).min(place.length as usize), 0);
     }

@@ -8,6 +8,7 @@
 //! | `connections` | opens, binds, connects and accepts |
 //! | `messages` | decodes the calls that send and receive |
 //! | `ip` | sends and receives through the model |
+//! | `datagram_headers` | the source, hops and class of a datagram |
 //! | `options` | `setsockopt` and `getsockopt` |
 //! | `unix` | lets the kernel make the calls on a Unix socket, within the run |
 //! | `rights` | follows the descriptors that travel in `SCM_RIGHTS` |
@@ -15,6 +16,7 @@
 //! | `interfaces` | what a program finds when it lists the addresses of its machine |
 
 mod connections;
+mod datagram_headers;
 mod interfaces;
 mod ip;
 mod messages;

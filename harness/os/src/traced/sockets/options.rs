@@ -144,9 +144,13 @@ const ABSENT: [(c_int, c_int); 5] = [
 ];
 
 /// The options that the model does not follow, and that the report need not name.
-const UNREMARKABLE: [(c_int, c_int); 10] = [
-    // `ip` answers these.
+const UNREMARKABLE: [(c_int, c_int); 14] = [
+    // `datagram_headers` answers these.
     (IPPROTO_IP, libc::IP_PKTINFO),
+    (IPPROTO_IP, libc::IP_RECVTOS),
+    (IPPROTO_IP, libc::IP_RECVTTL),
+    (IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT),
+    (IPPROTO_IPV6, libc::IPV6_RECVTCLASS),
     (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO),
     // Go and MariaDB always set these. They only allow addresses that no node has, whose use fails with an error.
     (SOL_SOCKET, libc::SO_BROADCAST),

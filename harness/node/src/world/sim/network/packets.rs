@@ -17,7 +17,7 @@ impl Network {
     pub(crate) fn carry(&mut self, now_ns: u64, packet: &Packet) -> Vec<u64> {
         let (data, tcp) = match &packet.body {
             Body::Tcp(segment) => (&segment.data[..], Some(segment.header)),
-            Body::Udp(data) => (&data[..], None),
+            Body::Udp(data, _) => (&data[..], None),
             Body::PortUnreachable => (&[][..], None),
         };
         let bytes = if tcp.is_some() { segment_bytes(data) } else { data.len() };

@@ -179,6 +179,14 @@ mod tests {
             trap.renew();
             assert!(command.status().unwrap().success());
         }
+
+        // SAFETY: each text ends with a zero, and the stream is closed once.
+        unsafe {
+            trap.renew();
+            assert_eq!(libc::system(c"true".as_ptr()), 0);
+            trap.renew();
+            assert_eq!(libc::pclose(libc::popen(c"true".as_ptr(), c"r".as_ptr())), 0);
+        }
     }
 
     #[test]

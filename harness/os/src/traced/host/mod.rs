@@ -14,7 +14,7 @@
 //! | `image` | prepares a program before its first instruction |
 //! | `watch` | interrupts a long wait for a thread |
 //! | `pinning` | keeps a run on one core |
-//! | `own_trap` | lets the tracer trap `cpuid` and `rdtsc` too, which makes stops cheaper |
+//! | `own_trap` | lets the tracer trap `cpuid` too, which makes stops cheaper |
 
 mod filter;
 mod image;
@@ -34,7 +34,7 @@ pub(crate) use self::filter::{Filter, Only};
 pub(crate) use self::image::{ARCH_SET_CPUID, prepare_image};
 pub(crate) use self::launcher::{Launcher, try_tracing};
 pub(crate) use self::memory::{Buffer, Memory, Plain, bytes_of};
-pub(crate) use self::own_trap::{CPUID, OwnTrap, RDTSC, RDTSCP};
+pub(crate) use self::own_trap::{CPUID, OwnTrap};
 pub(crate) use self::page::{CLOCKS, PAGE_BYTES, SYSCALL_ADDRESS, SharedPage};
 pub(crate) use self::pinning::Pinned;
 pub(crate) use self::ptrace::{NO_CALL, Registers, SYSCALL, Stop, Tracee, with_arguments};

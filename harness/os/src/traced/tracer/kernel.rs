@@ -46,7 +46,7 @@ pub(crate) struct Kernel {
     pub(super) boots: Random,
     last_id: u64,
     _pinned: Option<Pinned>,
-    pub(super) own_trap: Option<OwnTrap>,
+    _own_trap: Option<OwnTrap>,
 }
 
 pub(super) struct Machine {
@@ -151,7 +151,7 @@ impl Kernel {
         let page = SharedPage::new()?;
         let mut launcher = Launcher::start(&page, &rules::filter())?;
         let traps_cpuid = !settings.leaves_cpuid && launcher.set_cpuid_trap(settings.may_handle_faults);
-        let own_trap = if settings.may_handle_faults { OwnTrap::start(traps_cpuid) } else { None };
+        let own_trap = if traps_cpuid && settings.may_handle_faults { OwnTrap::start() } else { None };
 
         Ok(Self {
             system,
@@ -173,7 +173,7 @@ impl Kernel {
             boots: Random::apart(seed, "boots"),
             last_id: 0,
             _pinned: pinned,
-            own_trap,
+            _own_trap: own_trap,
         })
     }
 

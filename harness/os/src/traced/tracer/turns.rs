@@ -11,7 +11,7 @@ use super::kernel::{Polling, Thread};
 use super::trace::{Answer, Event};
 use super::{Blocked, Call, Kernel, Next, Place, Tracer, rules};
 use crate::threads::{Interruption, Key, Reason, ThreadId, Turn, Wait};
-use crate::traced::host::{NO_CALL, OwnTrap, Registers, Stop, encode_result};
+use crate::traced::host::{NO_CALL, Registers, Stop, encode_result};
 
 impl Tracer {
     pub(crate) fn take_turn(&mut self, turn: Turn) {
@@ -21,7 +21,6 @@ impl Tracer {
         if turn.thread == self.kernel.timers.thread {
             self.kernel.ring_timers(&mut self.parts);
         } else {
-            self.kernel.own_trap.iter().for_each(OwnTrap::renew);
             self.kernel.show_clocks(self.kernel.machine_of(self.kernel.thread(turn.thread).process));
             let wakes_max = self.kernel.threads.wakes() + u64::from(turn.slice.wakes);
             while self.run_one_call(turn, wakes_max).is_continue() {}

@@ -290,17 +290,6 @@ redefine! {
         starts_program();
         None
     }
-    // These two start their shell by ways within the C library.
-    fn system(command: *const c_char) -> c_int {
-        #[cfg(traces_programs)]
-        crate::linked::counter::set_trap(false);
-        None
-    }
-    fn popen(command: *const c_char, mode: *const c_char) -> *mut libc::FILE {
-        #[cfg(traces_programs)]
-        crate::linked::counter::set_trap(false);
-        None
-    }
 
     fn getaddrinfo(name: *const c_char, service: *const c_char, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int {
         let address = name.as_ref().and_then(|name| names::resolve(CStr::from_ptr(name)));

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read as _};
 use std::os::unix::net::UnixStream;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -27,9 +27,13 @@ fn listen() -> watch::Receiver<bool> {
     kinds.extend((!signals::is_ignored(libc::SIGHUP)).then_some(libc::SIGHUP));
 
     // The thread lives as long as the process. On a busy machine it may start during a load.
-    let wait = move || uncounted(|| wait(signals::catch(&kinds)?, &stop));
+    let (send, caught) = mpsc::channel();
+    let wait = move || uncounted(|| wait(caught.recv().map_err(io::Error::other)??, &stop));
     // Without a listener the signals end the process, as they do by default.
-    let _ = thread::Builder::new().name("interruption".to_owned()).spawn(wait);
+    if thread::Builder::new().name("interruption".to_owned()).spawn(wait).is_ok() {
+        // This cannot wait for that thread: a signal before its start would leave the caller's programs behind.
+        let _ = send.send(signals::catch(&kinds));
+    }
     stopped
 }
 

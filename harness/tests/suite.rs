@@ -169,6 +169,7 @@ fn main() -> ExitCode {
         runs_with_faults_of_the_disk_repeat,
         threads_locks_and_timed_waits_give_the_results_of_the_kernel,
         rarer_waits_and_unix_sockets_give_the_results_of_the_kernel,
+        the_probe_of_programs_gets_the_results_of_the_kernel_in_a_linked_service,
         the_unix_sockets_of_a_node_end_with_it,
         a_call_that_is_not_modelled_is_named_with_its_stack_and_neither_fails_nor_passes,
         a_panic_counts_once_in_every_world_although_the_service_has_a_hook,

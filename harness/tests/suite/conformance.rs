@@ -54,12 +54,8 @@ pub(crate) fn the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_
         "`n` has let a thread outside of the simulation close a socket",
         "`n` has reached the limit of 3 open files",
         "MSG_OOB, which is not simulated",
-        "TCP_INFO, which is not simulated",
         "`splice` on a socket, which is not simulated",
-        "other than FIONREAD on a socket, which is not simulated",
-        "AF_UNSPEC on a TCP socket, which is not simulated",
-        "MSG_MORE on a UDP socket, which is not simulated",
-        "`shutdown` on a UDP socket, which is not simulated",
+        "other than FIONREAD and SIOCOUTQ on a socket, which is not simulated",
     ] {
         assert!(report.contains(named), "{named}: {report}");
     }

@@ -14,6 +14,7 @@
 //! | `threads` | what a thread that takes turns does instead of blocking |
 //! | `family` | the threads that descend from a `main` |
 //! | `slot` | keeps alive what a thread belongs to |
+//! | `counter` | lets the tracer of programs trap `rdtsc` |
 //! | `escape` | what a simulation does not control |
 
 #![cfg_attr(
@@ -21,6 +22,8 @@
     expect(dead_code, reason = "only the functions of glibc call all of it")
 )]
 
+#[cfg(traces_programs)]
+pub(crate) mod counter;
 mod escape;
 pub mod family;
 mod slot;

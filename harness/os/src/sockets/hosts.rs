@@ -80,6 +80,11 @@ impl Hosts {
         self.isolated.contains(&host)
     }
 
+    /// Whether a packet arrives at once, as on the loopback interface of Linux.
+    pub(super) fn stays_within(&self, from: NodeIndex, to: NodeIndex) -> bool {
+        from == to && self.is_isolated(from)
+    }
+
     fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
         let IpAddr::V4(ip) = ip else { return None };
         let index = ip.to_bits().checked_sub(self.subnet.address_of(0).to_bits())? as usize;

@@ -48,7 +48,7 @@ pub use packet::{Body, Packet, SEGMENT_BYTES, TcpHeader};
 pub use pollers::{EventLoop, LOOK_EVERY, PollerId};
 pub(crate) use pollers::{Registration, Source};
 pub use remarks::Remark;
-pub(crate) use stack::{Listed, ReceiveMode};
+pub(crate) use stack::{Listed, ReceiveMode, Sending};
 pub use stack::{Output, SocketId};
 pub(crate) use tcp::LinuxState;
 pub(crate) use udp::is_broadcast;
@@ -76,8 +76,9 @@ impl Sockets {
         self.descriptors.remove(number);
         match descriptor {
             Descriptor::Simulated(id) => {
-                self.pollers.deregister(Source::Socket(id), number);
+                // A registration belongs to the socket, and outlives its number: see epoll(7).
                 if is_last {
+                    self.pollers.remove_registrations(Source::Socket(id), |_| true);
                     self.descriptors.inherited.remove(&id);
                     self.stack.close(id);
                 }
@@ -114,11 +115,27 @@ impl Sockets {
     }
 
     /// Tells the event loops and the blocked threads which of their sockets have changed.
+    ///
+    /// What a host has sent to itself shows at once, but a thread that waits for it wakes up later. Otherwise two programs could
+    /// talk for ever at one instant.
     pub fn notify(&mut self) {
         for socket in self.stack.changed.drain(..) {
             self.pollers.notify(Source::Socket(socket));
             self.threads.iter().for_each(|threads| _ = threads.wake(socket.key(), usize::MAX));
         }
+
+        self.stack.deliver_local();
+        self.stack.changed.dedup();
+        for socket in self.stack.changed.drain(..) {
+            self.pollers.mark(Source::Socket(socket));
+            self.stack.output.push(Output::Wake(socket));
+        }
+    }
+
+    /// The time of an [`Output::Wake`] has come.
+    pub fn wake(&mut self, socket: SocketId) {
+        self.pollers.wake_for(Source::Socket(socket));
+        self.threads.iter().for_each(|threads| _ = threads.wake(socket.key(), usize::MAX));
     }
 
     /// The same for any source, but only for the event loops whose registration the change concerns.

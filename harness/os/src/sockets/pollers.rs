@@ -41,6 +41,8 @@ pub(crate) struct Readiness {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Socket(SocketId),
+    /// An `epoll` within another.
+    Poller(PollerId),
     /// Anything else that a program has opened, such as a pipe or a timer.
     Other(PipeId),
 }
@@ -49,6 +51,7 @@ impl Source {
     pub(crate) const fn key(self) -> Key {
         match self {
             Self::Socket(id) => id.key(),
+            Self::Poller(id) => id.key(),
             Self::Other(id) => id.key(),
         }
     }
@@ -106,6 +109,8 @@ pub(crate) struct Poller {
     pub(crate) has_real_descriptors: bool,
     /// Whether threads wait for it. The simulation steps the runtime of any other poller.
     is_for_threads: bool,
+    /// Whether it has ever been registered with another poller. Few are, so the others need no lookup at each event.
+    is_nested: bool,
     changed: BTreeSet<Source>,
 }
 
@@ -117,6 +122,7 @@ impl Pollers {
             event_loop,
             has_real_descriptors: false,
             is_for_threads: false,
+            is_nested: false,
             changed: BTreeSet::new(),
         };
         self.all.insert(id, poller);
@@ -135,6 +141,7 @@ impl Pollers {
 
     pub fn remove(&mut self, id: PollerId) {
         self.all.remove(&id);
+        self.remove_registrations(Source::Poller(id), |_| true);
     }
 
     pub(crate) fn get_mut(&mut self, id: PollerId) -> Option<&mut Poller> {
@@ -147,12 +154,24 @@ impl Pollers {
         // A source may outlive any number of pollers.
         registrations.retain(|other| self.all.contains_key(&other.poller));
         registrations.push(registration);
-        self.notify(source);
+        if let Source::Poller(inner) = source {
+            self.all.entry(inner).and_modify(|inner| inner.is_nested = true);
+        }
+        self.notify_if(source, |it| it.poller == registration.poller);
     }
 
-    /// Removes a descriptor from all pollers.
-    pub(super) fn deregister(&mut self, source: Source, descriptor: RawFd) {
-        self.remove_registrations(source, |it| it.descriptor == descriptor);
+    /// Whether one poller within another would make a circle, or a longer chain than Linux allows.
+    pub(super) fn would_nest_too_deeply(&self, outer: PollerId, inner: PollerId) -> bool {
+        let mut links = vec![(outer, inner)];
+        for id in self.all.keys() {
+            links.extend(self.registrations(Source::Poller(*id)).map(|it| (it.poller, *id)));
+        }
+        // Each round removes the last link of every chain. A circle has no last link.
+        for _ in 0..NESTING_MAX {
+            let containing = BTreeSet::from_iter(links.iter().map(|(outer, _)| *outer));
+            links.retain(|(_, inner)| containing.contains(inner));
+        }
+        !links.is_empty()
     }
 
     pub(crate) fn deregister_from(&mut self, source: Source, poller: PollerId, descriptor: RawFd) {
@@ -185,9 +204,14 @@ impl Pollers {
         }
     }
 
-    pub(super) fn notify_pipe(&self, pipe: PipeId) {
-        let pollers = self.of_pipes.get(&pipe).into_iter().flatten().filter_map(|(id, _)| self.all.get(id));
-        pollers.for_each(|poller| poller.event_loop.wake());
+    pub(super) fn notify_pipe(&mut self, pipe: PipeId) {
+        let mut nested = Vec::new();
+        for (id, _) in self.of_pipes.get(&pipe).into_iter().flatten() {
+            let Some(poller) = self.all.get(id) else { continue };
+            poller.event_loop.wake();
+            nested.extend(poller.is_nested.then_some(*id));
+        }
+        nested.into_iter().for_each(|id| self.notify(Source::Poller(id)));
     }
 
     /// The poller is to look at a socket again at its next call, as for a registration that is level-triggered.
@@ -216,14 +240,39 @@ impl Pollers {
 
     /// Tells only the pollers whose registration the change concerns.
     pub(super) fn notify_if(&mut self, source: Source, is_concerned: impl Fn(&Registration) -> bool) {
+        self.for_each_poller(source, &is_concerned, &|poller, source| {
+            poller.changed.insert(source);
+            poller.event_loop.wake();
+        });
+    }
+
+    /// The first half of [`notify`](Self::notify): the next call of each poller looks at the source.
+    pub(super) fn mark(&mut self, source: Source) {
+        self.for_each_poller(source, &|_| true, &|poller, source| _ = poller.changed.insert(source));
+    }
+
+    /// The second half.
+    pub(super) fn wake_for(&mut self, source: Source) {
+        self.for_each_poller(source, &|_| true, &|poller, _| poller.event_loop.wake());
+    }
+
+    /// Acts on the pollers of a source, and on the pollers that contain those, each with what it has registered.
+    fn for_each_poller(
+        &mut self,
+        source: Source,
+        is_concerned: &dyn Fn(&Registration) -> bool,
+        act: &dyn Fn(&mut Poller, Source),
+    ) {
+        let mut nested = Vec::new();
         for registration in
             self.registrations.get(&source).into_iter().flatten().filter(|it| is_concerned(it))
         {
             if let Some(poller) = self.all.get_mut(&registration.poller) {
-                poller.changed.insert(source);
-                poller.event_loop.wake();
+                act(poller, source);
+                nested.extend(poller.is_nested.then_some(registration.poller));
             }
         }
+        nested.into_iter().for_each(|id| self.for_each_poller(Source::Poller(id), &|_| true, act));
     }
 
     /// Takes the changed sockets of a poller that fit into `count_max` events, each with its registration.
@@ -241,3 +290,6 @@ impl Pollers {
         taken
     }
 }
+
+/// `EP_MAX_NESTS` of Linux.
+const NESTING_MAX: usize = 4;

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 
 use super::packet::Marks;
+use super::stack::Sending;
 
 /// The largest datagram for an address. The 16 bits of the length include the header of IPv4, but not that of IPv6.
 pub(super) const fn datagram_bytes_max(to: IpAddr) -> usize {
@@ -32,6 +33,10 @@ pub(super) struct Datagrams {
     waiting: VecDeque<Datagram>,
     /// What they count against the buffer.
     pub(super) bytes: usize,
+    pub(super) is_read_shut: bool,
+    pub(super) is_write_shut: bool,
+    /// The start of a datagram, from calls with `MSG_MORE`.
+    pub(super) begun: Option<(Vec<u8>, Sending)>,
 }
 
 impl Datagrams {

@@ -1,7 +1,6 @@
 //! A call of a thread that the simulator does not model.
 
 use std::backtrace::Backtrace;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::frames::of_service;
@@ -15,7 +14,17 @@ pub struct Limit {
     pub remedy: &'static str,
     /// The thread that has made the call.
     pub caller: Holder,
-    pub(crate) backtrace: Option<Arc<Backtrace>>,
+    pub(crate) stack: Stack,
+}
+
+/// Where a thread has met a limit.
+#[derive(Debug, Clone)]
+pub(crate) enum Stack {
+    /// `None` if the thread has not answered.
+    OfService(Option<Arc<Backtrace>>),
+    /// The innermost functions.
+    #[cfg_attr(not(traces_programs), allow(dead_code, reason = "only the tracer has such stacks"))]
+    OfProgram(Vec<String>),
 }
 
 /// The thread of a node that has the turn.
@@ -31,20 +40,15 @@ pub struct Holder {
 impl Limit {
     /// The thread, and then a line for each of its innermost functions.
     pub fn stack(&self) -> String {
-        let mut text = format!("{} on `{}` has made the call", self.caller.name, self.caller.node);
-        match &self.backtrace {
-            Some(backtrace) => {
-                of_service(&backtrace.to_string())
-                    .iter()
-                    .for_each(|frame| _ = write!(text, "\n    in {frame}"));
-            }
-            // A thread of a program is never asked for its stack.
-            None if self.caller.kernel_id.is_none() => {}
-            None => {
-                text +=
-                    "\n    its stack is unknown; it may block the signal SIGURG, which asks for the stack";
-            }
-        }
-        text
+        let (act, frames) = match &self.stack {
+            Stack::OfService(Some(backtrace)) => ("has made the call", of_service(&backtrace.to_string())),
+            Stack::OfService(None) => (UNKNOWN_STACK, Vec::new()),
+            Stack::OfProgram(frames) => ("has met the limit", frames.clone()),
+        };
+        let head = format!("{} on `{}` {act}", self.caller.name, self.caller.node);
+        frames.iter().fold(head, |text, frame| text + "\n    in " + frame)
     }
 }
+
+const UNKNOWN_STACK: &str =
+    "has made the call\n    its stack is unknown; it may block the signal SIGURG, which asks for the stack";

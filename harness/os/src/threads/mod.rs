@@ -25,6 +25,7 @@ mod tests;
 mod turns;
 mod wait;
 
+pub(crate) use limits::Stack;
 pub use limits::{Holder, Limit};
 pub use preemption::Preemption;
 pub(crate) use preemption::Slice;

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use regatta_types::random::Random;
 
-use super::limits::{Holder, Limit};
+use super::limits::{Holder, Limit, Stack};
 use super::listing::{self, Activity, Listed};
 use super::preemption::Preemption;
 use super::scheduler::{GroupId, Interruption, Scheduler, Scope, ThreadId, Turn};
@@ -308,8 +308,8 @@ impl Threads {
     /// The calling thread, which has the turn, makes a call that is not modelled.
     pub(crate) fn note_limit(&self, call: &str, remedy: &'static str) {
         let Some(caller) = self.holder().filter(|_| self.limit().is_none()) else { return };
-        let backtrace = Some(Arc::new(Backtrace::force_capture()));
-        self.with(|mut state| state.limit = Some(Limit { call: call.to_owned(), remedy, caller, backtrace }));
+        let stack = Stack::OfService(Some(Arc::new(Backtrace::force_capture())));
+        self.with(|mut state| state.limit = Some(Limit { call: call.to_owned(), remedy, caller, stack }));
     }
 
     pub(crate) fn begin(&self, id: ThreadId) -> Turn {

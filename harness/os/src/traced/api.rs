@@ -19,6 +19,9 @@ pub struct Settings {
     /// Whether the tracer may rely on a handler of `SIGSEGV` in this process, which makes it faster. A linked service could block
     /// that signal, or replace the handler.
     pub may_handle_faults: bool,
+    /// Whether no code of the user runs on the tracer's thread. The tracer then also traps `rdtsc`, which a program that such code
+    /// started would inherit, and die of.
+    pub has_no_foreign_code: bool,
     /// How much processor time a thread may use between two calls. The default is 20 s.
     pub computing_max: Option<Duration>,
     /// Is called now and then while programs work.

@@ -18,6 +18,40 @@ static void *set_flag_later(void *unused) {
     return NULL;
 }
 
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_spinlock_t spin_lock;
+
+static void *set_flag_under_locks(void *unused) {
+    for (int time = 1; time <= 3; time++) {
+        usleep(5000);
+        pthread_mutex_lock(&mutex);
+        pthread_spin_lock(&spin_lock);
+        flag = time;
+        pthread_spin_unlock(&spin_lock);
+        pthread_mutex_unlock(&mutex);
+    }
+    return NULL;
+}
+
+// Counts its rounds on the stack, and in a word that shows in no register.
+static long poll_under_locks(long wanted) {
+    static int all_rounds;
+    long rounds = 0;
+    for (long seen = 0; seen < wanted; rounds++) {
+        pthread_mutex_lock(&mutex);
+        pthread_spin_lock(&spin_lock);
+        seen = flag;
+        pthread_spin_unlock(&spin_lock);
+        pthread_mutex_unlock(&mutex);
+        __atomic_fetch_add(&all_rounds, 2, __ATOMIC_RELAXED);
+    }
+    return rounds + all_rounds;
+}
+
+static void wait_in_bursts(void) {
+    while (!flag) for (int round = 0; round < 1000000000 && !flag; round++) {}
+}
+
 static void *signal_process(void *unused) {
     usleep(1000);
     kill(getpid(), SIGUSR1);
@@ -43,8 +77,13 @@ int main(int count, char **arguments) {
         pthread_create(&thread, NULL, set_flag_later, NULL);
         while (!flag) __builtin_ia32_rdtsc();
     } else if (strcmp(act, "count") == 0) {
-        // The counter shows in no register.
-        for (;;) __atomic_fetch_add(&flag, 1, __ATOMIC_RELAXED);
+        pthread_spin_init(&spin_lock, 0);
+        pthread_create(&thread, NULL, set_flag_under_locks, NULL);
+        for (int time = 1; time <= 3; time++) printf("%ld\n", poll_under_locks(time));
+    } else if (strcmp(act, "bursts") == 0) {
+        wait_in_bursts();
+    } else if (strcmp(act, "hash") == 0) {
+        for (;;) flag = flag * 6364136223846793005 + 1;
     } else if (strcmp(act, "compute") == 0) {
         signal(SIGTRAP, note_thread);
         sighold(SIGTRAP);

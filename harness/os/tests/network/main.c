@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
+#include <net/if.h>
 #include <netdb.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -45,6 +46,27 @@ static void visit_self(void) {
     say(accept(listener, NULL, NULL) < 0 ? -1 : 0);
 }
 
+// Prints how many microseconds a round trip with another process takes.
+static void chat(void) {
+    int listener = socket(AF_INET, SOCK_STREAM, 0), client = socket(AF_INET, SOCK_STREAM, 0);
+    struct sockaddr own;
+    listen(listener, 1);
+    getsockname(listener, &own, &(socklen_t){sizeof own});
+    connect(client, &own, sizeof own);
+    if (fork() == 0) {
+        close(client);
+        for (int server = accept(listener, NULL, NULL); read(server, bytes, 1) > 0;) write(server, bytes, 1);
+        _exit(0);
+    }
+
+    struct timespec start, end;
+    usleep(1000);
+    clock_gettime(CLOCK_MONOTONIC, &start);
+    for (int round = 0; round < 100; round++) write(client, bytes, 1) > 0 && read(client, bytes, 1);
+    clock_gettime(CLOCK_MONOTONIC, &end);
+    say(((end.tv_sec - start.tv_sec) * 1000000000 + end.tv_nsec - start.tv_nsec + 50000) / 100000);
+}
+
 static void visit_path(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     strcpy(address.sun_path, path);
@@ -57,7 +79,10 @@ static void list_addresses(void) {
     struct ifaddrs *one;
     for (getifaddrs(&one); one; one = one->ifa_next) {
         struct sockaddr_in *address = (struct sockaddr_in *)one->ifa_addr;
-        if (address && address->sin_family == AF_INET) puts(inet_ntoa(address->sin_addr));
+        if (!address || address->sin_family != AF_INET) continue;
+        int has_broadcast = one->ifa_flags & IFF_BROADCAST && ((struct sockaddr_in *)one->ifa_broadaddr)->sin_addr.s_addr;
+        printf("%s %s%s%s\n", one->ifa_name, inet_ntoa(address->sin_addr), one->ifa_flags & IFF_RUNNING ? " running" : "",
+               has_broadcast ? " broadcast" : "");
     }
 }
 
@@ -86,6 +111,7 @@ int main(int count, char **arguments) {
     if (strcmp(role, "serve") == 0) serve();
     if (strcmp(role, "visit") == 0) visit(arguments[2]);
     if (strcmp(role, "visit-self") == 0) visit_self();
+    if (strcmp(role, "chat") == 0) chat();
     if (strcmp(role, "visit-path") == 0) visit_path(arguments[2]);
     if (strcmp(role, "addresses") == 0) list_addresses();
     if (strcmp(role, "replaced") == 0) read_while_replaced();

@@ -6,6 +6,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
 #include <string.h>
@@ -167,8 +168,14 @@ static void copies(void) {
     SHOW(memcmp(bytes, "efghcdcdefgh", 12));
 }
 
+static void *write_later(void *end) {
+    usleep(5000);
+    write(*(int *)end, "a", 1);
+    return NULL;
+}
+
 static void pollers(void) {
-    int ends[2], poller = epoll_create1(0), file = open("source", O_RDONLY);
+    int ends[2], poller = epoll_create1(0), file = open("/proc/self/exe", O_RDONLY);
     struct epoll_event event;
     pipe(ends);
     SHOW(watch(poller, EPOLL_CTL_ADD, file, EPOLLIN));
@@ -204,9 +211,10 @@ static void pollers(void) {
     for (int round = 0; round < 2; round++) {
         read(ends[0], bytes, round);
         SHOW(next_event(poller, 0));
-        if (fork() == 0) _exit(usleep(5000) ?: write(ends[1], "a", 1));
+        pthread_t writer;
+        pthread_create(&writer, NULL, write_later, &ends[1]);
         SHOW(next_event(outer, -1));
-        wait(NULL);
+        pthread_join(writer, NULL);
     }
     SHOW(ready(poller));
 
@@ -326,11 +334,13 @@ static void signals_and_notices(void) {
 }
 
 void probe_descriptors(void) {
+    pollers();
+    selects();
+    if (is_linked) return;
+
     pipes();
     pipes_between_processes();
     copies();
-    pollers();
-    selects();
     counters_and_timers();
     signals_and_notices();
 }

@@ -13,9 +13,12 @@
 #include <unistd.h>
 
 // Prints an expression and its value, with the name of the error for -1. Returns the value.
-#define SHOW(...) show(#__VA_ARGS__, (errno = 0, (long)(__VA_ARGS__)))
+#define SHOW(...) (is_linked && strstr(#__VA_ARGS__, "BAD") ? 0 : show(#__VA_ARGS__, (errno = 0, (long)(__VA_ARGS__))))
 // No program has memory at this address.
 #define BAD ((void *)8)
+
+// Whether the probe runs within a service. It then has no bad pointers, no signals and no other processes.
+extern int is_linked;
 
 long show(const char *text, long value);
 // Never returns -1, which `kill` would take for all processes.

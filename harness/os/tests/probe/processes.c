@@ -204,6 +204,27 @@ static void computer(void) {
     SHOW(prctl(PR_SET_DUMPABLE, 0) ?: prctl(PR_GET_DUMPABLE));
 }
 
+static long used_us(int who) {
+    struct rusage usage;
+    getrusage(who, &usage);
+    return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000 + usage.ru_utime.tv_usec + usage.ru_stime.tv_usec;
+}
+
+static void *use_processor(void *unused) {
+    while (used_us(RUSAGE_THREAD) < 10000) {}
+    return NULL;
+}
+
+// Each thread has its own time, and that of a child passes to its parent.
+static void processor_times(void) {
+    long own = used_us(RUSAGE_THREAD), all = used_us(RUSAGE_SELF), of_children = used_us(RUSAGE_CHILDREN);
+    pthread_t thread;
+    pthread_create(&thread, NULL, use_processor, NULL);
+    pthread_join(thread, NULL);
+    SHOW(used_us(RUSAGE_SELF) - all > used_us(RUSAGE_THREAD) - own + 5000);
+    SHOW(status_of(CHILD(use_processor(NULL), 0)) ?: used_us(RUSAGE_CHILDREN) - of_children > 5000);
+}
+
 void probe_processes(void) {
     SHOW(setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}));
     children();
@@ -212,5 +233,6 @@ void probe_processes(void) {
     shared_locks(PTHREAD_PRIO_NONE);
     shared_locks(PTHREAD_PRIO_INHERIT);
     system_v();
+    processor_times();
     computer();
 }

@@ -1,4 +1,4 @@
-// TCP, UDP and Unix sockets. Packets take time in a simulation, so each step waits for the one before.
+// TCP, UDP and Unix sockets. Packets of a linked service take time, so each step waits for the one before.
 
 #include "probe.h"
 
@@ -9,10 +9,13 @@
 #include <netinet/tcp.h>
 #include <netinet/udp.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -114,8 +117,21 @@ static void connections(void) {
     SHOW(send(server, "a", 1, MSG_NOSIGNAL));
 }
 
+// Returns how many bytes a `send` and a `sendfile` have taken.
+static void *send_twice(void *end) {
+    static char pattern[sizeof bytes];
+    for (size_t at = 0; at < sizeof pattern; at++) pattern[at] = at % 101;
+    int file = memfd_create("sent", 0);
+    write(file, pattern, sizeof pattern);
+
+    long sent = send(*(int *)end, pattern, sizeof pattern, 0);
+    // `sendfile` may be short.
+    for (off_t offset = 0; offset < (off_t)sizeof pattern;) sent += sendfile(*(int *)end, file, &offset, sizeof pattern);
+    return (void *)sent;
+}
+
 static void stream(int ends[2]) {
-    int count, status;
+    int count;
     SHOW(recv(ends[1], bytes, 1, MSG_DONTWAIT));
     SHOW(setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 2000}, sizeof(struct timeval)));
     SHOW(read(ends[0], bytes, 1));
@@ -126,20 +142,18 @@ static void stream(int ends[2]) {
     SHOW(recv(ends[1], BAD, 6, 0));
     SHOW(ioctl(ends[1], FIONREAD, &count) ?: count);
 
+    // The report names `splice` as a difference of linked services.
     int through[2];
-    pipe(through);
-    SHOW(splice(ends[1], NULL, through[1], NULL, 100, 0));
-    SHOW(splice(through[0], NULL, ends[0], NULL, 100, 0));
+    if (!is_linked && pipe(through) == 0) {
+        SHOW(splice(ends[1], NULL, through[1], NULL, 100, 0));
+        SHOW(splice(through[0], NULL, ends[0], NULL, 100, 0));
+    }
     SHOW(read(ends[1], bytes, 100));
 
     // Blocking calls are complete, although no buffer holds so much.
-    if (fork() == 0) {
-        for (size_t at = 0; at < sizeof bytes; at++) bytes[at] = at % 101;
-        int file = open("sent", O_RDWR | O_CREAT, 0600);
-        write(file, bytes, sizeof bytes);
-        long sent = send(ends[0], bytes, sizeof bytes, 0);
-        _exit(sent + sendfile(ends[0], file, &(off_t){0}, sizeof bytes) != 2 * sizeof bytes);
-    }
+    pthread_t sender;
+    void *sent;
+    pthread_create(&sender, NULL, send_twice, &ends[0]);
     for (int round = 0; round < 2; round++) {
         long wrong = 0;
         memset(bytes, 0, sizeof bytes);
@@ -147,7 +161,7 @@ static void stream(int ends[2]) {
         for (long at = 0; at < (long)sizeof bytes; at++) wrong += bytes[at] != at % 101;
         SHOW(wrong);
     }
-    SHOW(wait(&status) > 0 && status == 0);
+    SHOW(pthread_join(sender, &sent) ?: (long)sent);
 
     SHOW(shutdown(ends[0], SHUT_WR));
     SHOW(await(ends[1], POLLIN | POLLRDHUP));
@@ -175,8 +189,8 @@ static void datagrams(void) {
     struct msghdr message = {&from, sizeof from, &part, 1, control, sizeof control, 0};
     SHOW(recvmsg(server, &message, 0));
     SHOW(message.msg_flags);
-    SHOW(message.msg_controllen);
-    SHOW(((struct in_pktinfo *)CMSG_DATA(CMSG_FIRSTHDR(&message)))->ipi_addr.s_addr);
+    // The report names `IP_PKTINFO` as a difference of linked services.
+    if (!is_linked) SHOW(message.msg_controllen + ((struct in_pktinfo *)CMSG_DATA(CMSG_FIRSTHDR(&message)))->ipi_addr.s_addr);
     SHOW(from.sin_port == own.sin_port);
 
     struct mmsghdr one = {.msg_hdr = {.msg_iov = &part, .msg_iovlen = 1}}, several[] = {one, one, one};
@@ -194,6 +208,50 @@ static void datagrams(void) {
     SHOW(connect(server, AT(address)));
     SHOW(send(client, "a", 1, 0));
     SHOW(recv(client, bytes, 1, 0));
+    SHOW(shutdown(client, SHUT_WR));
+    SHOW(send(client, "a", 1, MSG_NOSIGNAL));
+}
+
+// What a machine sends to itself is there when the call returns. A busy Linux may put a few packets off.
+static void loopback(void) {
+    int ends[2], late = 0, poller = epoll_create1(0);
+    tcp_pair(ends);
+    set_option(ends[0], IPPROTO_TCP, TCP_NODELAY, 1);
+    epoll_ctl(poller, EPOLL_CTL_ADD, ends[1], &(struct epoll_event){EPOLLIN | EPOLLET});
+    for (int round = 0; round < 100; round++) {
+        write(ends[0], "a", 1);
+        late += epoll_wait(poller, &(struct epoll_event){0}, 1, 0) == 0;
+        read(ends[1], bytes, 1);
+    }
+    SHOW(late < 50);
+}
+
+// The same checks as for pipes in the part `descriptors`, but on what the model answers for.
+static void pollers(void) {
+    int ends[2], inner = epoll_create1(0), outer = epoll_create1(0);
+    struct epoll_event event, in = {EPOLLIN}, none = {0};
+    tcp_pair(ends);
+    SHOW(epoll_ctl(inner, EPOLL_CTL_MOD, ends[1], &in));
+    SHOW(epoll_ctl(inner, EPOLL_CTL_DEL, ends[1], NULL));
+    SHOW(epoll_ctl(inner, EPOLL_CTL_ADD, ends[1], &in));
+    SHOW(epoll_ctl(inner, EPOLL_CTL_ADD, ends[1], &none));
+    SHOW(epoll_ctl(outer, EPOLL_CTL_ADD, inner, &in));
+    SHOW(epoll_ctl(inner, EPOLL_CTL_ADD, outer, &in));
+    SHOW(epoll_wait(outer, &event, 1, 2));
+
+    write(ends[0], "a", 1);
+    SHOW(epoll_wait(outer, &event, 1, -1));
+    SHOW(await(inner, POLLIN));
+    read(ends[1], bytes, 1);
+    SHOW(epoll_wait(outer, &event, 1, 0));
+    write(ends[0], "a", 1);
+    SHOW(await(outer, POLLIN));
+
+    int copy = dup(ends[1]);
+    close(ends[1]);
+    SHOW(epoll_wait(inner, &event, 1, 0));
+    close(copy);
+    SHOW(epoll_wait(inner, &event, 1, 0));
 }
 
 static void second_listener(void) {
@@ -241,6 +299,9 @@ static void answering(void) {
     SHOW(sendmsg(server, &message, 0));
     SHOW(recv(client, bytes, 9, 0));
     SHOW(recv(client, bytes, 9, 0));
+    control.second.cmsg_len = 1000;
+    SHOW(sendmsg(server, &message, 0));
+    control.second.cmsg_len = CMSG_LEN(sizeof control.segment);
     for (int length = 1000; length < 100000; length *= 70) {
         message.msg_iov->iov_len = length;
         SHOW(sendmsg(server, &message, 0));
@@ -377,7 +438,7 @@ static void interfaces(void) {
 
 void probe_sockets(void) {
     int ends[2];
-    signal(SIGPIPE, count_broken_pipe);
+    if (!is_linked) signal(SIGPIPE, count_broken_pipe);
     connections();
     tcp_pair(ends);
     stream(ends);
@@ -385,6 +446,10 @@ void probe_sockets(void) {
     stream(ends);
     datagrams();
     second_listener();
+    pollers();
+    if (is_linked) return;
+
+    loopback();
     answering();
     marks();
     unix_addresses();

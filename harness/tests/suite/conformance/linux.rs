@@ -82,12 +82,7 @@ impl Calls {
         let (_reader, pipe) = io::pipe()?;
         let mut unsent: c_int = 0;
         _ = c!(splice(server.as_raw_fd(), null_mut(), pipe.as_raw_fd(), null_mut(), 1, 0));
-        _ = c!(ioctl(server.as_raw_fd(), libc::TIOCOUTQ, &raw mut unsent));
-        _ = disconnect(&server);
-        let socket = UdpSocket::bind(self.at(0)).await?;
-        socket.connect(socket.local_addr()?).await?;
-        _ = SockRef::from(&socket).send_with_flags(b"x", libc::MSG_MORE);
-        _ = SockRef::from(&socket).shutdown(Shutdown::Both);
+        _ = c!(ioctl(server.as_raw_fd(), libc::SIOCOUTQNSD, &raw mut unsent));
         Ok(())
     }
 

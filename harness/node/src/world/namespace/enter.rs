@@ -64,6 +64,11 @@ impl Entrance {
             | UnshareFlags::NEWIPC;
         // SAFETY: the table of descriptors stays shared, and there is no other thread.
         self.did("creating namespaces", unsafe { unshare_unsafe(namespaces) })?;
+        // These sockets keep the first network, which is for the hidden end of `eth0`.
+        let hidden = self.did("opening a netlink socket", open(AddressFamily::NETLINK))?;
+        let packets = self.did("opening a packet socket", open(AddressFamily::PACKET))?;
+        // SAFETY: as above.
+        self.did("creating namespaces", unsafe { unshare_unsafe(UnshareFlags::NEWNET) })?;
         for (file, text) in &self.settings {
             self.did(file.to_str().unwrap_or_default(), write(file, text))?;
         }
@@ -74,7 +79,7 @@ impl Entrance {
         self.did("starting a first process", unsafe { init::leave_waiter() })?;
         let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
         self.did("mounting /proc", mount(c"proc", c"/proc", c"proc", flags, None::<&CStr>))?;
-        self.did("opening a packet socket", self.send_sockets())?;
+        self.did("handing over its sockets", self.send_sockets(hidden, packets))?;
         // SAFETY: as for this function.
         self.did("starting the node", unsafe { init::leave_init(self.control.as_fd()) })
     }
@@ -116,24 +121,26 @@ impl Entrance {
     }
 
     /// A socket stays in the network in which it was made, so the harness can use these from outside.
-    fn send_sockets(&self) -> rustix::io::Result<()> {
-        let open = |family| socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, None);
-        let (netlink, packets) = (open(AddressFamily::NETLINK)?, open(AddressFamily::PACKET)?);
-
-        let sockets = [netlink.as_fd(), packets.as_fd()];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
+    fn send_sockets(&self, hidden: OwnedFd, packets: OwnedFd) -> rustix::io::Result<()> {
+        let own = open(AddressFamily::NETLINK)?;
+        let sockets = [own.as_fd(), hidden.as_fd(), packets.as_fd()];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
         let mut attached = SendAncillaryBuffer::new(&mut space);
         attached.push(SendAncillaryMessage::ScmRights(&sockets));
         sendmsg(&self.control, &[IoSlice::new(b"running the node")], &mut attached, SendFlags::NOSIGNAL)
             .map(drop)
     }
 
-    fn did(&self, what: &str, result: rustix::io::Result<()>) -> io::Result<()> {
+    fn did<T>(&self, what: &str, result: rustix::io::Result<T>) -> io::Result<T> {
         if result.is_err() {
             let _harness_is_gone = send(&self.control, what.as_bytes(), SendFlags::NOSIGNAL);
         }
         Ok(result?)
     }
+}
+
+fn open(family: AddressFamily) -> rustix::io::Result<OwnedFd> {
+    socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, None)
 }
 
 fn write(file: &CStr, text: &str) -> rustix::io::Result<()> {

@@ -130,16 +130,14 @@ impl NamespaceLauncher {
 
         let mut shared = self.shared.clone();
         shared.add(Path::new(command.get_program()));
-        let mounts = Mounts::prepare(
-            self.folder.lock().as_ref().ok_or_else(is_over)?,
-            name,
-            &shared.visible,
-            &self.writable,
-            &self.replaced,
-        );
-        let mounts =
-            mounts.map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
-        let spent = SpentTime::of(&self.folder.lock().as_ref().ok_or_else(is_over)?.data(), name);
+        let (mounts, spent) = {
+            let folder = self.folder.lock();
+            let folder = folder.as_ref().ok_or_else(is_over)?;
+            let mounts = Mounts::prepare(folder, name, &shared.visible, &self.writable, &self.replaced)
+                .and_then(|mounts| mounts.with_network(folder, name, address_of(index)))
+                .map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
+            (mounts, SpentTime::of(&folder.data(), name))
+        };
         Machine::start(
             command,
             Role { index, name, has_own_work, pauses_programs },

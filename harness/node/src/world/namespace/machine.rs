@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta_os::NodeIndex;
+use regatta_os::interface::Networks;
 use rustix::io::retry_on_intr;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{
@@ -87,10 +88,11 @@ impl Machine {
         let failed =
             |stage: &str, error: io::Error| io::Error::new(error.kind(), format!("{stage} fails: {error}"));
         let mut waiter = spawned.map_err(|error| failed(&stage, error))?;
-        let connected = <[OwnedFd; 2]>::try_from(sockets)
+        let connected = <[OwnedFd; 3]>::try_from(sockets)
             .map_err(|_| io::Error::other("its sockets have not arrived"))
-            .and_then(|[netlink, packets]| {
-                interface::set_up(&netlink, &packets, role.index).map(|()| Arc::new(packets))
+            .and_then(|[own, hidden, packets]| {
+                let networks = Networks { own: own.as_fd(), hidden: hidden.as_fd() };
+                interface::set_up(&networks, &packets, role.index).map(|()| Arc::new(packets))
             });
         let port = match connected {
             Ok(port) => port,
@@ -162,7 +164,7 @@ impl Enclosure for Machine {
 /// What the new process was doing last, and the sockets that it has sent.
 fn first_message(control: &OwnedFd) -> (String, Vec<OwnedFd>) {
     let mut text = [0; 128];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let mut attached = RecvAncillaryBuffer::new(&mut space);
     let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
     let bytes =

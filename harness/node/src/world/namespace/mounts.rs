@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::ffi::CString;
+use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::{env, fs, io};
 
+use regatta_os::interface::write_descriptions;
 use regatta_os::mounts::{SHARED_MEMORY, Visible, real, remove_tree};
 
 use super::folder::RunFolder;
@@ -85,6 +87,25 @@ impl Mounts {
             binds,
             current_folder: text(&env::current_dir()?)?,
         })
+    }
+
+    /// Adds the files that tell a node its name and its interfaces.
+    pub(super) fn with_network(
+        mut self,
+        folder: &RunFolder,
+        node: &str,
+        address: Ipv4Addr,
+    ) -> io::Result<Self> {
+        let [name, interfaces] = ["hostname", "net"].map(|own| folder.machine(node).join(own));
+        fs::write(&name, format!("{node}\n"))?;
+        write_descriptions(&interfaces, address)?;
+
+        for (own, place) in [(name, Path::new("/etc/hostname")), (interfaces, Path::new("/sys/class/net"))] {
+            if place.exists() {
+                self.binds.push(Bind::new(&own, place, Access::ReadOnly)?);
+            }
+        }
+        Ok(self)
     }
 }
 

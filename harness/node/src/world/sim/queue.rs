@@ -18,6 +18,8 @@ pub(super) enum SimEvent {
     Packet(Box<Packet>),
     /// A timer of such a socket is due.
     Socket(SocketId),
+    /// The threads wake up that wait for such a socket.
+    Wake(SocketId),
     /// A timer is due for which this task waits.
     Timer(Waker),
     /// The wait of a node's thread times out.

@@ -38,6 +38,8 @@ const TURN_NS: u64 = 1_000;
 /// [`LATE_NS_MAX`] late.
 const FEW_NODES: usize = 32;
 const LATE_NS_MAX: u64 = 1_000_000;
+/// How long a thread takes to wake up for what its own machine has sent. A packet between two machines takes as long.
+const WAKE_NS: u64 = 50_000;
 
 /// One simulation.
 pub struct Sim {
@@ -311,6 +313,12 @@ impl Sim {
                         self.queue.lock().add(at_ns, SimEvent::Packet(Box::new(packet.clone())));
                     }
                 }
+                Output::Arrived(packet) => {
+                    self.network.lock().record(self.now_ns(), &packet, Ok(&[self.now_ns()]))
+                }
+                Output::Wake(socket) => {
+                    self.queue.lock().add(self.now_ns() + WAKE_NS, SimEvent::Wake(socket));
+                }
                 Output::Timer(at_ns, socket) => drop(self.queue.lock().add(at_ns, SimEvent::Socket(socket))),
                 Output::Overflow(address) => {
                     tracing::debug!(target: "sockets", %address, "a datagram is dropped, because its socket is full");
@@ -366,6 +374,10 @@ impl Sim {
             }
             Some(SimEvent::Socket(id)) => {
                 self.system.with_sockets(|sockets| sockets.stack.handle_timeout(id));
+                return self.after_task();
+            }
+            Some(SimEvent::Wake(id)) => {
+                self.system.with_sockets(|sockets| sockets.wake(id));
                 return self.after_task();
             }
             Some(SimEvent::Threads) => {

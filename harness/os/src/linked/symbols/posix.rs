@@ -74,6 +74,10 @@ pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut times
     // SAFETY: the caller gives room for a time, and the type is that of the function.
     unsafe {
         let Some(now) = simulated(read).flatten() else {
+            #[cfg(traces_programs)]
+            if crate::linked::counter::is_trapped() {
+                return libc::syscall(libc::SYS_clock_gettime, clock, time) as c_int;
+            }
             return original!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(
                 clock, time,
             );
@@ -115,6 +119,8 @@ pub(super) fn real_socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int 
 /// The standard library calls this for each new thread. `pthread_create` may be that of a sanitizer.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
+    #[cfg(traces_programs)]
+    crate::linked::counter::set_trap(false);
     if !threads::is_on_node() && simulated(|system| system.starts_thread()) == Some(true) {
         #[cfg(all(shared_glibc, not(regatta_portable)))]
         super::sockets::before_new_thread();

@@ -18,7 +18,7 @@ pub(crate) fn decode_strictly(bytes: &[u8], is_v6: bool) -> Result<SocketAddr, E
 
 /// The address, for a socket of IPv4 or IPv6. One of IPv4 in the form of IPv6 loses that form.
 pub(crate) fn decode(bytes: &[u8], is_v6: bool) -> Result<SocketAddr, Errno> {
-    if bytes.len() < size_of::<sockaddr_in>() {
+    if !(size_of::<sockaddr_in>()..=size_of::<libc::sockaddr_storage>()).contains(&bytes.len()) {
         return Err(Errno::INVAL);
     }
     let ip = match family(bytes) {

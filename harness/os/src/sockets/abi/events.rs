@@ -25,6 +25,16 @@ impl Pollers {
         source: Source,
         new: Registration,
     ) -> Result<(), Errno> {
+        match source {
+            Source::Poller(inner) if inner == new.poller => return Err(Errno::INVAL),
+            Source::Poller(inner)
+                if operation == libc::EPOLL_CTL_ADD && self.would_nest_too_deeply(new.poller, inner) =>
+            {
+                return Err(Errno::LOOP);
+            }
+            _ => {}
+        }
+
         let old =
             self.registrations(source).find(|it| (it.poller, it.descriptor) == (new.poller, new.descriptor));
         match (operation, old.map(|old| old.events)) {

@@ -7,5 +7,6 @@
 //! | `events` | the bits of `epoll`, `poll` and `select` |
 
 pub(crate) mod addresses;
+pub(crate) mod connections;
 pub(crate) mod events;
 pub(crate) mod options;

@@ -1,30 +1,54 @@
 //! The values of `setsockopt` and `getsockopt`. A real socket checks and keeps each option, and the model follows some.
 
 use std::ffi::c_int;
+use std::mem::offset_of;
 use std::time::Duration;
 
-use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, SOL_UDP};
+use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, SOL_UDP, tcp_info};
 use rustix::io::Errno;
 
 use crate::sockets::stack::Stack;
-use crate::sockets::{LinuxState, Options, Protocol, SocketId};
+use crate::sockets::tcp::Figures;
+use crate::sockets::{LinuxState, Options, Protocol, SEGMENT_BYTES, SocketId};
 
-/// The first bytes of an option, if those of the real socket are wrong.
+/// The value of an option, if that of the real socket is wrong.
 pub(crate) fn known(
     stack: &mut Stack,
     id: SocketId,
     option: (c_int, c_int),
-) -> Result<Option<[u8; 4]>, Errno> {
+) -> Result<Option<Vec<u8>>, Errno> {
+    let is_udp = stack.kind(id)?.protocol == Protocol::Udp;
     let value = match option {
         (SOL_SOCKET, libc::SO_ERROR) => stack.take_error(id)?.map_or(0, Errno::raw_os_error),
         (SOL_SOCKET, libc::SO_ACCEPTCONN) => (stack.linux_state(id)? == LinuxState::Listen).into(),
-        (SOL_SOCKET, libc::SO_RCVBUF) if stack.kind(id)?.protocol == Protocol::Udp => {
-            stack.options(id)?.datagram_buffer_bytes as c_int
+        (SOL_SOCKET, libc::SO_RCVBUF) if is_udp => stack.options(id)?.datagram_buffer_bytes as c_int,
+        (IPPROTO_TCP, libc::TCP_INFO) if !is_udp => return connection_info(stack, id).map(Some),
+        (IPPROTO_TCP, libc::TCP_MAXSEG) if stack.peer_address(id).is_ok() && !is_udp => {
+            SEGMENT_BYTES as c_int
         }
-        (IPPROTO_TCP, libc::TCP_INFO) => return Ok(Some([stack.linux_state(id)? as u8, 0, 0, 0])),
         _ => return Ok(None),
     };
-    Ok(Some(value.to_ne_bytes()))
+    Ok(Some(value.to_ne_bytes().to_vec()))
+}
+
+/// A `tcp_info`, as far as tcp(7) has had it since Linux 2.6. A program learns from the length that the later fields are missing.
+fn connection_info(stack: &mut Stack, id: SocketId) -> Result<Vec<u8>, Errno> {
+    let Figures { round_trip_ns, window_bytes, in_flight_bytes, unanswered, heard_ns } = stack.figures(id);
+    let mut info = vec![0; offset_of!(tcp_info, tcpi_total_retrans) + size_of::<u32>()];
+    info[offset_of!(tcp_info, tcpi_state)] = stack.linux_state(id)? as u8;
+    info[offset_of!(tcp_info, tcpi_retransmits)] = unanswered as u8;
+
+    for (offset, value) in [
+        (offset_of!(tcp_info, tcpi_snd_mss), SEGMENT_BYTES as u64),
+        (offset_of!(tcp_info, tcpi_rcv_mss), SEGMENT_BYTES as u64),
+        (offset_of!(tcp_info, tcpi_unacked), in_flight_bytes.div_ceil(SEGMENT_BYTES) as u64),
+        (offset_of!(tcp_info, tcpi_snd_cwnd), (window_bytes / SEGMENT_BYTES) as u64),
+        (offset_of!(tcp_info, tcpi_rtt), round_trip_ns / 1_000),
+        (offset_of!(tcp_info, tcpi_last_ack_recv), (stack.now_ns - heard_ns) / 1_000_000),
+    ] {
+        info[offset..][..size_of::<u32>()].copy_from_slice(&(value as u32).to_ne_bytes());
+    }
+    Ok(info)
 }
 
 /// Returns the name of an option that would matter, and is not simulated.

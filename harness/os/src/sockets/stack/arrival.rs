@@ -14,26 +14,17 @@ impl Stack {
     pub fn handle_packet(&mut self, packet: &Packet) {
         match &packet.body {
             _ if !self.hosts.has_power(packet.to_host) => {}
-            Body::Tcp(segment) if self.ends_own_handshake(packet, segment) => {
-                let before = self.output.len();
-                self.handle_segment(packet, segment);
-                for output in self.output.split_off(before) {
-                    match output {
-                        Output::Send(answer) => self.handle_packet(&answer),
-                        other => self.output.push(other),
-                    }
-                }
-            }
             Body::Tcp(segment) => self.handle_segment(packet, segment),
             Body::Udp(..) | Body::PortUnreachable => self.handle_datagram(packet),
         }
     }
 
-    /// Whether this lets a `connect` within an isolated host succeed. Its answer then arrives at once: on Linux, the listener
-    /// has such a connection as soon as the client has, and programs that connect to themselves rely on that.
-    fn ends_own_handshake(&self, packet: &Packet, segment: &Segment) -> bool {
-        let is_second = segment.header.is_syn && segment.header.acknowledged.is_some();
-        is_second && packet.from_host == packet.to_host && self.hosts.is_isolated(packet.to_host)
+    /// Hands over the packets that stay within their hosts, and the answers to them.
+    pub(in crate::sockets) fn deliver_local(&mut self) {
+        while let Some(packet) = self.local.pop_front() {
+            self.handle_packet(&packet);
+            self.output.push(Output::Arrived(packet));
+        }
     }
 
     fn handle_segment(&mut self, packet: &Packet, segment: &Segment) {
@@ -64,7 +55,7 @@ impl Stack {
                 if is_for_other_host && self.hosts.has_bound_only_loopback(packet.to_host, packet.to) {
                     self.remarks.add(Remark::OnlyLoopback, packet.to_host, packet.to);
                 }
-                self.output.push(Output::Send(packet.reply(Body::Tcp(segment.reset()))));
+                self.emit(packet.reply(Body::Tcp(segment.reset())));
             }
         }
     }
@@ -96,6 +87,7 @@ impl Stack {
             peer_host: packet.from_host,
             listener: Some(listener),
             timer_ns: None,
+            is_connecting: false,
         };
         let role = Role::Stream(Box::new(stream));
         let socket = Socket { kind: *kind, options: *options, requested: None, local: Some(packet.to), role };
@@ -135,7 +127,7 @@ impl Stack {
                     self.remarks.add(Remark::Overflow, packet.to_host, packet.to);
                 }
             }
-            (Body::Udp(..), _) => self.output.push(Output::Send(packet.reply(Body::PortUnreachable))),
+            (Body::Udp(..), _) => self.emit(packet.reply(Body::PortUnreachable)),
             // Only a connected socket learns of it.
             (_, Some(Role::Datagrams { datagrams, error })) if datagrams.peer.is_some() => {
                 *error = Some(Errno::CONNREFUSED);

@@ -1,8 +1,10 @@
 //! The calls on a socket. Errors are those of Linux.
 //!
-//! `ports` decides which socket has which address, `arrival` gives a packet to its socket, and `listing` describes all of a host.
+//! `ports` decides which socket has which address, `datagrams` sends through UDP, `arrival` gives a packet to its socket, and
+//! `listing` describes all of a host.
 
 mod arrival;
+mod datagrams;
 mod listing;
 mod ports;
 
@@ -13,6 +15,7 @@ use bytes::Bytes;
 use regatta_types::random::Random;
 use rustix::io::Errno;
 
+pub(crate) use self::datagrams::Sending;
 pub(crate) use self::listing::Listed;
 pub(crate) use self::ports::Binding;
 use super::hosts::Hosts;
@@ -20,8 +23,8 @@ use super::options::{Options, Protocol, SocketKind};
 use super::packet::{Body, Marks, Packet};
 use super::pollers::Readiness;
 use super::remarks::{Remark, Remarks};
-use super::tcp::{Connection, LinuxState, State};
-use super::udp::{Datagram, Datagrams, datagram_bytes_max, is_broadcast};
+use super::tcp::{Connection, Figures, LinuxState, State};
+use super::udp::{Datagram, Datagrams, is_broadcast};
 use crate::NodeIndex;
 use crate::threads::Key;
 
@@ -38,6 +41,8 @@ pub struct Stack {
     pub output: Vec<Output>,
     /// The sockets whose event loops have to be told.
     pub(super) changed: Vec<SocketId>,
+    /// The packets that an isolated host has sent to itself. They arrive before the call that has sent them returns.
+    local: VecDeque<Packet>,
     sockets: BTreeMap<SocketId, Socket>,
     opened: u64,
     /// The sockets that have bound a port. Accepted ones have not.
@@ -60,6 +65,10 @@ impl SocketId {
 pub enum Output {
     /// Carry this packet to its receiver.
     Send(Packet),
+    /// This packet has stayed within its host, and has arrived already.
+    Arrived(Packet),
+    /// Call `Sockets::wake` after the time that a thread needs to wake up.
+    Wake(SocketId),
     /// Call `Stack::handle_timeout` at this time.
     Timer(u64, SocketId),
     /// A host has dropped a datagram, because the buffer of the socket at this address is full.
@@ -105,6 +114,8 @@ struct Stream {
     listener: Option<SocketId>,
     /// The earliest timer that the simulation has for it.
     timer_ns: Option<u64>,
+    /// Whether `connect` has yet to return the result of the handshake.
+    is_connecting: bool,
 }
 
 impl Stack {
@@ -154,6 +165,9 @@ impl Stack {
     }
 
     pub(crate) fn listen(&mut self, id: SocketId, backlog: i32) -> Result<(), Errno> {
+        if self.kind(id)?.protocol == Protocol::Udp {
+            return Err(Errno::OPNOTSUPP);
+        }
         self.bind_if_needed(id)?;
         self.check_listen(id)?;
         let wanted = usize::try_from(backlog).map_or(BACKLOG_MAX, |backlog| backlog.min(BACKLOG_MAX));
@@ -163,8 +177,7 @@ impl Stack {
                     Role::Listener { backlog: wanted, established: VecDeque::new(), opening: BTreeSet::new() }
             }
             Role::Listener { backlog, .. } => *backlog = wanted,
-            Role::Stream(_) => return Err(Errno::INVAL),
-            Role::Datagrams { .. } => return Err(Errno::OPNOTSUPP),
+            Role::Stream(_) | Role::Datagrams { .. } => return Err(Errno::INVAL),
         }
         Ok(())
     }
@@ -192,11 +205,34 @@ impl Stack {
             return Ok(());
         }
         let connection = Connection::open(self.now_ns, id.0, None).chunked(self.chunks.as_mut());
-        let stream = Stream { connection, peer: to, peer_host: to_host, listener: None, timer_ns: None };
+        let stream = Stream {
+            connection,
+            peer: to,
+            peer_host: to_host,
+            listener: None,
+            timer_ns: None,
+            is_connecting: true,
+        };
         socket.role = Role::Stream(Box::new(stream));
         self.connections.insert((from_host, from, to), id);
         self.flush(id);
         Ok(())
+    }
+
+    /// As in Linux, the first `connect` after a handshake tells how that has ended. `None` if there is nothing to tell.
+    pub(super) fn conclude_connect(&mut self, id: SocketId) -> Option<Result<(), Errno>> {
+        let stream = self.stream(id).ok().filter(|stream| stream.is_connecting)?;
+        Some(match stream.connection.state {
+            State::SynSent => Err(Errno::ALREADY),
+            State::Closed => {
+                let error = stream.connection.error.take().unwrap_or(Errno::CONNABORTED);
+                self.abort(id).and(Err(error))
+            }
+            State::SynReceived | State::Established => {
+                stream.is_connecting = false;
+                Ok(())
+            }
+        })
     }
 
     /// A UDP socket forgets its peer, and whatever was chosen for its own address.
@@ -262,24 +298,7 @@ impl Stack {
     }
 
     /// Writes to a stream, or sends the parts as one datagram.
-    pub(crate) fn send(
-        &mut self,
-        id: SocketId,
-        parts: &[&[u8]],
-        to: Option<SocketAddr>,
-    ) -> Result<usize, Errno> {
-        self.send_from(id, parts, to, None, Marks::default())
-    }
-
-    /// The same with what a program can choose of the header of a datagram.
-    pub(crate) fn send_from(
-        &mut self,
-        id: SocketId,
-        parts: &[&[u8]],
-        to: Option<SocketAddr>,
-        source: Option<IpAddr>,
-        marks: Marks,
-    ) -> Result<usize, Errno> {
+    pub(crate) fn send(&mut self, id: SocketId, parts: &[&[u8]], how: Sending) -> Result<usize, Errno> {
         let now_ns = self.now_ns;
         let Socket { kind, role, .. } = self.sockets.get_mut(&id).ok_or(Errno::NETDOWN)?;
         match role {
@@ -292,33 +311,7 @@ impl Stack {
                 self.flush(id);
                 written
             }
-            Role::Datagrams { datagrams, error } => {
-                if to.is_some_and(|to| to.port() == 0) {
-                    return Err(Errno::INVAL);
-                }
-                let to = to.or(datagrams.peer).ok_or(Errno::DESTADDRREQ)?;
-                let data = parts.concat();
-                let bytes = data.len();
-                if bytes > datagram_bytes_max(to.ip()) {
-                    return Err(Errno::MSGSIZE);
-                }
-                if let Some(error) = error.take() {
-                    return Err(error);
-                }
-                let mut packet = self.address(id, to, Body::Udp(data.into(), marks))?;
-                if let Some(source) = source.filter(|it| !it.is_unspecified() && it.is_ipv4() == to.is_ipv4())
-                {
-                    if !self.hosts.can_bind(packet.from_host, source) {
-                        return Err(if source.is_ipv4() { Errno::NETUNREACH } else { Errno::INVAL });
-                    }
-                    if self.hosts.is_local(source) && packet.to_host != packet.from_host {
-                        return Err(Errno::INVAL);
-                    }
-                    packet.from.set_ip(source);
-                }
-                self.output.push(Output::Send(packet));
-                Ok(bytes)
-            }
+            Role::Datagrams { .. } => self.send_datagram(id, parts, how),
         }
     }
 
@@ -374,7 +367,14 @@ impl Stack {
                 self.reset_unaccepted(id);
             }
             Role::Listener { .. } => {}
-            Role::Unused | Role::Datagrams { .. } => return Err(Errno::NOTCONN),
+            Role::Unused => return Err(Errno::NOTCONN),
+            // It takes effect even if it fails for want of a peer. Programs wake a blocked receiver that way.
+            Role::Datagrams { datagrams, .. } => {
+                datagrams.is_read_shut |= reads;
+                datagrams.is_write_shut |= writes;
+                self.changed.push(id);
+                return self.peer_address(id).map(drop);
+            }
         }
         self.changed.push(id);
         self.flush(id);
@@ -411,6 +411,10 @@ impl Stack {
         })
     }
 
+    pub(super) fn figures(&mut self, id: SocketId) -> Figures {
+        self.stream(id).map(|stream| stream.connection.figures()).unwrap_or_default()
+    }
+
     /// What `SO_ERROR` returns.
     pub(crate) fn take_error(&mut self, id: SocketId) -> Result<Option<Errno>, Errno> {
         Ok(match &mut self.socket(id)?.role {
@@ -429,10 +433,11 @@ impl Stack {
             }
             Some(Role::Stream(stream)) => stream.connection.readiness(),
             Some(Role::Datagrams { datagrams, error }) => Readiness {
-                is_readable: datagrams.first().is_some(),
+                is_readable: datagrams.first().is_some() || datagrams.is_read_shut,
                 is_writable: true,
+                is_read_closed: datagrams.is_read_shut,
+                is_closed: datagrams.is_read_shut && datagrams.is_write_shut,
                 has_error: error.is_some(),
-                ..none
             },
         }
     }
@@ -524,10 +529,17 @@ impl Stack {
             return;
         };
         let Stream { connection, peer, peer_host, timer_ns, .. } = &mut **stream;
-        for segment in connection.sent.drain(..) {
-            let body = Body::Tcp(segment);
-            let packet = Packet { from_host: kind.host, to_host: *peer_host, from: *from, to: *peer, body };
-            self.output.push(Output::Send(packet));
+        let packets = connection.sent.drain(..).map(|segment| Packet {
+            from_host: kind.host,
+            to_host: *peer_host,
+            from: *from,
+            to: *peer,
+            body: Body::Tcp(segment),
+        });
+        if self.hosts.stays_within(kind.host, *peer_host) {
+            self.local.extend(packets);
+        } else {
+            self.output.extend(packets.map(Output::Send));
         }
 
         // A timer that comes too early only sets the next one, so none is ever cancelled.
@@ -544,6 +556,14 @@ impl Stack {
         }
         if connection.is_finished() {
             self.remove(id);
+        }
+    }
+
+    fn emit(&mut self, packet: Packet) {
+        if self.hosts.stays_within(packet.from_host, packet.to_host) {
+            self.local.push_back(packet);
+        } else {
+            self.output.push(Output::Send(packet));
         }
     }
 

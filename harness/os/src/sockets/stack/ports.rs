@@ -156,7 +156,7 @@ mod tests {
 
         stack.connect(id, ([127, 0, 0, 1], 53).into()).unwrap();
         assert!(stack.remarks.notes(&stack.hosts).is_empty());
-        stack.send(id, &[b"a"], None).unwrap();
+        stack.send(id, &[b"a"], crate::sockets::Sending::default()).unwrap();
         assert!(stack.remarks.notes(&stack.hosts)[0].contains("no node has bound for UDP"));
     }
 

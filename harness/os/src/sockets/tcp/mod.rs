@@ -58,6 +58,17 @@ pub(crate) enum LinuxState {
     Listen = 10,
 }
 
+/// What `TCP_INFO` tells of a connection.
+#[derive(Default)]
+pub(super) struct Figures {
+    pub(super) round_trip_ns: u64,
+    pub(super) window_bytes: usize,
+    pub(super) in_flight_bytes: usize,
+    /// Timeouts or probes in a row.
+    pub(super) unanswered: u32,
+    pub(super) heard_ns: u64,
+}
+
 #[derive(Default)]
 struct Sender {
     /// What was written and is not acknowledged.
@@ -167,6 +178,16 @@ impl Connection {
                 (true, false) if self.sender.is_fin_acknowledged => LinuxState::FinWait2,
                 (true, false) => LinuxState::FinWait1,
             },
+        }
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        Figures {
+            round_trip_ns: self.sender.round_trip_ns.unwrap_or(0),
+            window_bytes: self.sender.congestion.window_bytes(),
+            in_flight_bytes: self.sender.in_flight(),
+            unanswered: self.unanswered,
+            heard_ns: self.heard_ns,
         }
     }
 

@@ -47,6 +47,11 @@ impl Clock {
     }
 }
 
+/// The processor time of so many calls. With no time at all, a loop that waits for that clock would never end.
+pub(crate) const fn time_of_calls(calls: u64) -> Duration {
+    Duration::from_micros(calls)
+}
+
 impl Kernel {
     /// The time since the start of the run. Readings of the clock may have moved it a little ahead of the simulation's.
     pub(crate) fn now_ns(&self) -> u64 {
@@ -67,9 +72,8 @@ impl Kernel {
         }
     }
 
-    /// A microsecond for each call of the process. With no time at all, a loop that waits for this clock would never end.
     pub(super) fn processor_time_ns(&self, process: ProcessId) -> u64 {
-        self.process(process).calls * 1_000
+        time_of_calls(self.process(process).calls).as_nanos() as u64
     }
 
     /// The time of a machine since 1970.
@@ -110,13 +114,23 @@ impl Call<'_> {
         Ok(Some(if at_ns <= self.began_ns() { at_ns } else { at_ns + SLACK_NS }))
     }
 
-    pub(super) fn processor_time(&self) -> Duration {
-        Duration::from_nanos(self.processor_time_ns(self.process))
+    /// Reads the clock of a process or a thread.
+    pub(super) fn processor_time(&self, clock: i32) -> Result<Duration, Errno> {
+        // `MAKE_THREAD_CPUCLOCK` of Linux, in which the id zero stands for the caller.
+        let (tid, is_of_thread) = if clock < 0 {
+            (!(clock >> 3), clock & 4 != 0)
+        } else {
+            (0, clock == libc::CLOCK_THREAD_CPUTIME_ID)
+        };
+        let id =
+            if tid == 0 { self.thread } else { self.find_thread(self.machine, tid).ok_or(Errno::INVAL)? };
+        let thread = self.thread(id);
+        Ok(time_of_calls(if is_of_thread { thread.calls } else { self.process(thread.process).calls }))
     }
 
     fn read_clock(&self, clock: i32) -> Result<Duration, Errno> {
         if Clock::of(clock)? == Clock::Processor {
-            return Ok(self.processor_time());
+            return self.processor_time(clock);
         }
         Ok(Duration::from_nanos(
             self.page.take_reading().wrapping_add(self.clock_offset_ns(self.machine, clock)?),

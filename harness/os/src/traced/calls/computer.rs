@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
+use super::time_of_calls;
 use crate::traced::host::{ARCH_SET_CPUID, PAGE_BYTES};
 use crate::traced::{Buffer, Call, MEMORY_BYTES, Memory, Next, Only, Outcome, Parts, Rule, rules};
 
@@ -35,7 +36,7 @@ fn sysinfo(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let fields = [
         (offset_of!(libc::sysinfo, uptime), uptime(call).as_secs()),
         (offset_of!(libc::sysinfo, totalram), MEMORY_BYTES),
-        (offset_of!(libc::sysinfo, freeram), MEMORY_BYTES / 4 * 3),
+        (offset_of!(libc::sysinfo, freeram), MEMORY_BYTES / 2),
         (offset_of!(libc::sysinfo, procs), call.processes_of(call.machine).len() as u64),
         (offset_of!(libc::sysinfo, mem_unit), 1),
     ];
@@ -49,8 +50,9 @@ fn sysinfo(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
 
 fn getrusage(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let time = match call.int(0) {
-        libc::RUSAGE_SELF | libc::RUSAGE_THREAD => call.processor_time(),
-        libc::RUSAGE_CHILDREN => Duration::ZERO,
+        libc::RUSAGE_SELF => call.processor_time(libc::CLOCK_PROCESS_CPUTIME_ID)?,
+        libc::RUSAGE_THREAD => call.processor_time(libc::CLOCK_THREAD_CPUTIME_ID)?,
+        libc::RUSAGE_CHILDREN => time_of_calls(call.own_process().calls_of_children),
         _ => return Err(Errno::INVAL),
     };
     match call.arguments[1] {
@@ -59,16 +61,19 @@ fn getrusage(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     }
 }
 
-/// Writes an `rusage` that has only this time in user mode. It does nothing for a null pointer.
+/// Writes an `rusage` that has only this time in user mode, and the usual memory. It does nothing for a null pointer.
 pub(super) fn write_usage(memory: Memory, address: u64, time: Duration) -> Result<(), Errno> {
     let mut words = [0; size_of::<libc::rusage>() / WORD_BYTES];
     words[..2].copy_from_slice(&[time.as_secs(), time.subsec_micros().into()]);
+    words[offset_of!(libc::rusage, ru_maxrss) / WORD_BYTES] = RESIDENT_KIB;
     memory.write_optional(address, &words)
 }
 
 fn times(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let ticks = |time: Duration| time.as_millis() as u64 / TICK_MS;
-    call.memory.write_optional(call.arguments[0], &[ticks(call.processor_time()), 0, 0, 0])?;
+    let process = call.own_process();
+    let [own, of_children] = [process.calls, process.calls_of_children].map(time_of_calls).map(ticks);
+    call.memory.write_optional(call.arguments[0], &[own, 0, of_children, 0])?;
     Ok(Next::Done(ticks(uptime(call))))
 }
 
@@ -89,6 +94,8 @@ fn uptime(call: &Call<'_>) -> Duration {
     Duration::from_nanos(call.uptime_offset_ns(call.machine) + call.now_ns())
 }
 
+/// What each process seems to hold in memory. The real figure does not repeat.
+pub(crate) const RESIDENT_KIB: u64 = 16 << 10;
 const WORD_BYTES: usize = size_of::<u64>();
 /// The most that one call returns, by getrandom(2).
 const RANDOM_BYTES_MAX: u64 = (32 << 20) - 1;

@@ -24,6 +24,8 @@ mod timers;
 
 use std::ffi::c_long;
 
+pub(super) use self::clocks::time_of_calls;
+pub(super) use self::computer::RESIDENT_KIB;
 pub(super) use self::futexes::Futexes;
 pub(super) use self::scheduling::Scheduling;
 pub(super) use self::timers::Timers;

@@ -1,10 +1,12 @@
 //! The calls that start and end threads and processes, and wait for them.
 
+use std::mem::offset_of;
 use std::time::Duration;
 
 use rustix::io::Errno;
 
 use super::computer::write_usage;
+use super::time_of_calls;
 use crate::threads::{Reason, ThreadId};
 use crate::traced::host::{SignalInfo, Stop};
 use crate::traced::tracer::Place;
@@ -148,7 +150,7 @@ fn wait4(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     match call.perform_as(libc::SYS_wait4, &[pid, status, options | NO_HANG])? {
         0 if options & NO_HANG == 0 => Ok(Blocked::new(Reason::Child, Vec::new()).into()),
         0 => Ok(Next::Done(0)),
-        child => write_usage(call.memory, usage, Duration::ZERO).map(|()| Next::Done(child)),
+        child => report_usage(call, child as i32, usage).map(|()| Next::Done(child)),
     }
 }
 
@@ -157,12 +159,20 @@ fn waitid(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     let info = if info == 0 { call.scratch(bytes_of(&SignalInfo::default())) } else { info };
 
     call.perform_as(libc::SYS_waitid, &[kind, id, info, options | NO_HANG])?;
-    // The first field is the signal, which is zero if no child has changed.
-    match call.memory.read::<i32>(info)? {
+    // It is zero if no child has changed.
+    match call.memory.read::<i32>(info + offset_of!(SignalInfo, sender) as u64)? {
         0 if options & NO_HANG == 0 => Ok(Blocked::new(Reason::Child, Vec::new()).into()),
         0 => Ok(Next::Done(0)),
-        _ => write_usage(call.memory, usage, Duration::ZERO).map(|()| Next::Done(0)),
+        child => report_usage(call, child, usage).map(|()| Next::Done(0)),
     }
+}
+
+/// The time of a child that has ended passes to the parent that first waits for it.
+fn report_usage(call: &mut Call<'_>, child: i32, usage: u64) -> Result<(), Errno> {
+    let machine = call.machine;
+    let calls = call.take_calls_of_ended(machine, child);
+    call.own_process().calls_of_children += calls;
+    write_usage(call.memory, usage, time_of_calls(calls))
 }
 
 fn prctl(call: &mut Call<'_>, _: &mut Parts) -> Outcome {

@@ -25,7 +25,7 @@ pub(crate) struct Scheduling {
     /// A bit for each core.
     cores: u8,
     policy: i32,
-    nice: i32,
+    pub(crate) nice: i32,
     io_priority: i32,
 }
 
@@ -92,7 +92,7 @@ fn time_slice(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
 }
 
 fn set_nice(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
-    let wanted = call.int(2).min(NICE_MAX);
+    let wanted = call.int(2).clamp(-NICE_MAX - 1, NICE_MAX);
     let nice = nice(call)?;
     if wanted < *nice {
         return Err(Errno::ACCESS);
@@ -102,7 +102,12 @@ fn set_nice(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
 }
 
 fn set_io_priority(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
-    call.caller().scheduling.io_priority = call.int(2);
+    // The class is in the bits from 13 on: see ioprio_set(2). The first class is for real time.
+    match call.int(2) >> 13 {
+        0 | 2 | 3 => call.caller().scheduling.io_priority = call.int(2),
+        1 => return Err(Errno::PERM),
+        _ => return Err(Errno::INVAL),
+    }
     Ok(Next::Done(0))
 }
 

@@ -78,7 +78,7 @@ impl Description {
 
     /// Names it where only a number fits: in a timer, and in the tracer's own `epoll`.
     pub(crate) fn token(&self) -> u64 {
-        let Source::Other(id) = self.source else { unreachable!("an IP socket needs no token") };
+        let Source::Other(id) = self.source else { unreachable!("only timers and channels need a token") };
         id.0
     }
 }

@@ -1,6 +1,5 @@
 //! `epoll`, on the pollers of the model. The real descriptor only holds the number.
 
-use std::collections::BTreeSet;
 use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +35,7 @@ pub(super) fn create(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
 pub(super) fn control(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) -> Outcome {
     let subject = descriptors.subject(call);
     // The kernel names what is wrong with any other descriptor.
-    let Some(subject @ &Description { kind: Kind::Poller(poller), .. }) = subject.as_deref() else {
+    let Some(&Description { kind: Kind::Poller(poller), .. }) = subject.as_deref() else {
         return Ok(Next::Pass);
     };
     let operation = call.int(1);
@@ -47,14 +46,6 @@ pub(super) fn control(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts
     };
 
     let target = descriptors.pollable(call, descriptor)?.ok_or(Errno::PERM)?;
-    match target.kind {
-        Kind::Poller(inner) if inner == poller => return Err(Errno::INVAL),
-        Kind::Poller(inner) if operation == libc::EPOLL_CTL_ADD => {
-            descriptors.check_nesting(subject, inner)?;
-        }
-        _ => {}
-    }
-
     let registration = Registration { poller, descriptor, events, token };
     descriptors.with_sockets(|it| it.pollers.control(operation, target.source, registration))?;
     Ok(Next::Done(0))
@@ -136,28 +127,4 @@ impl Descriptors {
         });
         found.collect()
     }
-
-    /// Refuses to put one `epoll` into another if that makes a circle, or too long a chain.
-    fn check_nesting(&self, outer: &Description, inner: PollerId) -> Result<(), Errno> {
-        let mut links = Vec::new();
-        for description in self.all() {
-            let Kind::Poller(id) = description.kind else { continue };
-            links.extend(
-                self.system.sockets().pollers.registrations(description.source).map(|it| (it.poller, id)),
-            );
-            if description.source == outer.source {
-                links.push((id, inner));
-            }
-        }
-
-        // Each round removes the last link of every chain. A circle has no last link.
-        for _ in 0..NESTING_MAX {
-            let containing = BTreeSet::from_iter(links.iter().map(|(outer, _)| *outer));
-            links.retain(|(_, inner)| containing.contains(inner));
-        }
-        if links.is_empty() { Ok(()) } else { Err(Errno::LOOP) }
-    }
 }
-
-/// `EP_MAX_NESTS` of Linux.
-const NESTING_MAX: usize = 4;

@@ -106,6 +106,7 @@ impl Descriptors {
     pub(super) fn describe(&mut self, machine: MachineId, kind: Kind, flags: c_int) -> Arc<Description> {
         let source = match &kind {
             Kind::Ip(socket) => Source::Socket(socket.id),
+            Kind::Poller(id) => Source::Poller(*id),
             _ => Source::Other(self.system.sockets().descriptors.next_pipe()),
         };
         let never_blocks = (flags & libc::O_NONBLOCK != 0).into();

@@ -64,7 +64,7 @@ impl Disks {
     /// Gives a new machine its files, and leaves its first process in the data folder.
     pub(crate) fn boot(&mut self, kernel: &Kernel, machine: MachineId, init: &mut Puppet) -> io::Result<()> {
         let spec = kernel.spec(machine);
-        let root = unfollowed(|| Root::mount(&spec.layout, &spec.name, &self.files, init))?;
+        let root = unfollowed(|| Root::mount(spec, kernel.address_of(machine), &self.files, init))?;
         self.roots.insert(machine, root);
         Ok(())
     }

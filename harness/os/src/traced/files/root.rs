@@ -7,6 +7,7 @@ use std::cell::OnceCell;
 use std::ffi::c_long;
 use std::fs::{self, File};
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
@@ -15,8 +16,9 @@ use regatta_text::name_text;
 use super::paths::below_root;
 use super::system_files;
 use crate::files::Files;
+use crate::interface::write_descriptions;
 use crate::mounts::{RUN, SHARED_MEMORY, TMP, own_run, own_tmp, real, remove_tree};
-use crate::traced::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, PROJECT, Puppet, bytes_of};
+use crate::traced::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, MachineSpec, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
 const OWN: [&str; 6] = ["/dev", "/proc", "/regatta", "/sys", RUN, TMP];
@@ -61,8 +63,8 @@ struct Builder<'a> {
 impl Root {
     /// `init` has all capabilities in its new namespaces.
     pub(super) fn mount(
-        layout: &Layout,
-        host_name: &str,
+        MachineSpec { layout, name: host_name, .. }: &MachineSpec,
+        address: Ipv4Addr,
         files: &Files,
         init: &mut Puppet,
     ) -> io::Result<Self> {
@@ -80,6 +82,7 @@ impl Root {
         let mut builder = Builder::new(init, machine.join("root"))?;
         builder.add_host(&layout.project)?;
         builder.add_system_files(host_name, &layout.hosts)?;
+        write_descriptions(&builder.for_tracer("/sys/class/net"), address)?;
         builder.protect("/")?;
         builder.add_own_folders(layout, all_data, &machine)?;
         builder.add_writable(layout)?;

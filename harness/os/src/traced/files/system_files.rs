@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::{Disks, inode_texts, socket_tables, wall_time};
 use crate::files::Inode;
+use crate::traced::calls::{RESIDENT_KIB, time_of_calls};
 use crate::traced::{CORES, Call, DATA, MEMORY_BYTES, Parts, USER};
 
 const USER_NAME: &str = "regatta";
-/// What each process seems to have mapped, and to hold in memory. The real figures do not repeat.
+/// What each process seems to have mapped. The real figure does not repeat.
 const MAPPED_KIB: u64 = 256 << 10;
-const RESIDENT_KIB: u64 = 16 << 10;
 const PAGE_KIB: u64 = 4;
 
 /// The defaults of Linux, except where a server warns about those.
@@ -82,7 +82,11 @@ pub(super) fn in_proc(call: &mut Call<'_>, parts: &mut Parts, path: &Path) -> Op
     let is_of_process = within.starts_with(|first: char| first.is_ascii_digit());
     // `/proc/net` is a link into the folder of the caller.
     if is_of_process && path.parent()?.ends_with("net") {
-        return socket_tables::named(call, parts, path.file_name()?.to_str()?).map(ProcFile::Text);
+        return match path.file_name()?.to_str()? {
+            "dev" => Some(ProcFile::Text(devices())),
+            "if_inet6" | "route" | "ipv6_route" => Some(ProcFile::Real),
+            name => socket_tables::named(call, parts, name).map(ProcFile::Text),
+        };
     }
     let disks = &parts.files;
     if is_of_process {
@@ -91,6 +95,7 @@ pub(super) fn in_proc(call: &mut Call<'_>, parts: &mut Parts, path: &Path) -> Op
 
     let since_boot = Duration::from_nanos(call.now_ns() + call.uptime_offset_ns(call.machine));
     Some(ProcFile::Text(match within {
+        "cgroups" => "#subsys_name\thierarchy\tnum_cgroups\tenabled\n".to_owned(),
         "cpuinfo" => (0..CORES).map(processor).collect(),
         "filesystems" => "nodev\tproc\nnodev\ttmpfs\n\text4\n".to_owned(),
         "loadavg" => "0.00 0.00 0.00 1/1 1\n".to_owned(),
@@ -126,24 +131,52 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
         "cgroup" => "0::/\n".to_owned(),
         "maps" => inode_texts::mappings(call, disks, &real()?),
         "mountinfo" | "mounts" => mounts(call, disks, name == "mountinfo"),
-        "stat" => figures(&real()?, state, call.start_ns(call.machine, tid))?,
+        "stat" => figures(&real()?, state, &Own::of(call, path, tid))?,
         "statm" => format!("{} {1} 0 0 0 {1} 0\n", MAPPED_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),
         "status" => status(&real()?, state),
         _ => return REAL.contains(&name).then_some(ProcFile::Real),
     }))
 }
 
+/// What the tracer keeps of a thread or a process in place of Linux. For a zombie, only the start is left.
+#[derive(Default)]
+struct Own {
+    started: Duration,
+    used: Duration,
+    used_by_children: Duration,
+    nice: i32,
+}
+
+impl Own {
+    fn of(call: &Call<'_>, path: &Path, tid: i32) -> Self {
+        let started = Duration::from_nanos(call.start_ns(call.machine, tid));
+        let Some(thread) = call.find_thread(call.machine, tid).map(|id| call.thread(id)) else {
+            return Self { started, ..Self::default() };
+        };
+        let process = call.process(thread.process);
+        let is_of_thread = path.iter().any(|part| part == "task");
+        Self {
+            started,
+            used: time_of_calls(if is_of_thread { thread.calls } else { process.calls }),
+            used_by_children: time_of_calls(process.calls_of_children),
+            nice: thread.scheduling.nice,
+        }
+    }
+}
+
 /// The file `stat` of a process, with its fields numbered as in proc_pid_stat(5).
-fn figures(real: &str, state: impl Fn(bool) -> &'static str, started_ns: u64) -> Option<String> {
+fn figures(real: &str, state: impl Fn(bool) -> &'static str, own: &Own) -> Option<String> {
+    let hundredths = |time: Duration| (time.as_millis() / 10).to_string();
     let (start, fields) = real.rsplit_once(") ")?;
     let fields = (3..).zip(fields.split_whitespace()).map(|(number, field)| match number {
         3 => state(field == "Z")[..1].to_owned(),
         // Relatives, threads, and the places of code, stack and arguments.
         4..=8 | 20 | 26..=28 | 38 | 45..=52 => field.to_owned(),
-        // The usual priority.
-        18 => "20".to_owned(),
-        // In hundredths of a second since the boot.
-        22 => (started_ns / 10_000_000).to_string(),
+        14 => hundredths(own.used),
+        16 => hundredths(own.used_by_children),
+        18 => (20 + own.nice).to_string(),
+        19 => own.nice.to_string(),
+        22 => hundredths(own.started),
         23 => (MAPPED_KIB << 10).to_string(),
         24 => (RESIDENT_KIB / PAGE_KIB).to_string(),
         _ => "0".to_owned(),
@@ -189,10 +222,17 @@ fn mounts(call: &Call<'_>, disks: &Disks, has_details: bool) -> String {
     (1..).zip(all).map(line).collect()
 }
 
+/// No packet passes the real interfaces, and the model counts none.
+fn devices() -> String {
+    let head = "Inter-|   Receive                                                |  Transmit\n \
+        face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed\n";
+    head.to_owned() + &["lo", "eth0"].map(|name| format!("{name:>6}:{}\n", "       0".repeat(16))).concat()
+}
+
 /// It names only the features that each x86-64 has.
 fn processor(core: usize) -> String {
     format!(
-        "processor\t: {core}\nmodel name\t: Simulated processor\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\n\
+        "processor\t: {core}\nmodel name\t: Simulated processor\ncpu MHz\t\t: 2000.000\nphysical id\t: 0\n\
          siblings\t: {CORES}\ncore id\t\t: {core}\ncpu cores\t: {CORES}\nflags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm\n\n"
     )
 }

@@ -1,7 +1,8 @@
-//! Lets the tracer trap `cpuid` as its programs do, which makes each stop cheaper.
+//! Lets the tracer trap `cpuid` and `rdtsc` as its programs do, which makes each stop cheaper.
 //!
-//! At a switch between threads of which only one traps `cpuid`, Linux writes a model-specific register. In a virtual machine, the
-//! two writes of a stop take about 5 µs. The tracer seldom uses the instruction, and a signal handler then gives the real answer.
+//! At a switch between threads of which only one traps such an instruction, Linux writes a register of the processor. In a virtual
+//! machine, the two writes of a stop take about 5 µs for `cpuid`, and on AMD even more for `rdtsc`. The tracer seldom uses either
+//! instruction, and a signal handler then gives the real answer.
 
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::ffi::{c_int, c_void};
@@ -11,8 +12,9 @@ use std::{mem, ptr};
 use libc::{REG_RAX, REG_RBX, REG_RCX, REG_RDX, REG_RIP, SIGSEGV, siginfo_t};
 
 use super::{ARCH_SET_CPUID, raw_call};
+use crate::linked::counter;
 
-/// Dropping it ends the trap for the calling thread. The handler stays, because new threads inherit the trap.
+/// Dropping it ends the traps for the calling thread. The handler stays, because new threads inherit the trap of `cpuid`.
 pub(crate) struct OwnTrap(());
 
 type Handler = unsafe extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
@@ -21,15 +23,25 @@ type Handler = unsafe extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
 static EARLIER: OnceLock<Handler> = OnceLock::new();
 
 impl OwnTrap {
-    /// `None` if the processor has no such trap, or if the handler would not get the signal. That only makes the run slower.
-    pub(crate) fn start() -> Option<Self> {
-        (install_handler() && set_trap(true)).then(|| Self(()))
+    /// `None` if the handler would not get the signal. That only makes the run slower, as does a processor that cannot trap `cpuid`.
+    pub(crate) fn start(traps_cpuid: bool) -> Option<Self> {
+        install_handler().then(|| {
+            set_trap(traps_cpuid);
+            Self(())
+        })
+    }
+
+    /// Programs are about to run. The trap of `rdtsc` may have been [lifted](counter) since they last did.
+    #[expect(clippy::unused_self, reason = "the value shows that the handler is there")]
+    pub(crate) fn renew(&self) {
+        counter::set_trap(true);
     }
 }
 
 impl Drop for OwnTrap {
     fn drop(&mut self) {
         set_trap(false);
+        counter::set_trap(false);
     }
 }
 
@@ -56,17 +68,27 @@ fn install_handler() -> bool {
 /// # Safety
 /// Linux calls it for `SIGSEGV`.
 unsafe extern "C" fn on_fault(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    // SAFETY: Linux gives valid pointers. `SI_KERNEL` is no page fault, so the processor has read the instruction too.
-    let registers = unsafe {
-        let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
-        if (*info).si_code != libc::SI_KERNEL || *(registers[REG_RIP as usize] as *const [u8; 2]) != CPUID {
-            if let Some(earlier) = EARLIER.get() {
-                earlier(signal, info, context);
-            }
-            return;
-        }
-        registers
+    // SAFETY: Linux gives valid pointers.
+    let (code, registers) =
+        unsafe { ((*info).si_code, &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs) };
+    let is_at = |instruction: &&[u8]| {
+        let start = registers[REG_RIP as usize] as *const u8;
+        // SAFETY: `SI_KERNEL` is no page fault, so the processor has read the instruction. This stops at its first byte that differs.
+        code == libc::SI_KERNEL
+            && instruction.iter().enumerate().all(|(at, byte)| unsafe { *start.add(at) } == *byte)
     };
+    let Some(instruction) = [CPUID, RDTSC, RDTSCP].into_iter().find(is_at) else {
+        if let Some(earlier) = EARLIER.get() {
+            // SAFETY: it is a handler of this signal.
+            unsafe { earlier(signal, info, context) };
+        }
+        return;
+    };
+
+    if instruction != CPUID {
+        // It runs again without the trap, which the next turn of a program renews.
+        return counter::lift_any_trap();
+    }
 
     set_trap(false);
     let CpuidResult { eax, ebx, ecx, edx } =
@@ -84,12 +106,19 @@ fn set_trap(is_on: bool) -> bool {
     unsafe { raw_call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, (!is_on).into()]) }.is_ok()
 }
 
-/// The instruction `cpuid`.
+/// The bytes of the instructions that trap.
 pub(crate) const CPUID: &[u8] = &[0x0f, 0xa2];
+pub(crate) const RDTSC: &[u8] = &[0x0f, 0x31];
+pub(crate) const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
     use std::sync::LazyLock;
+    use std::time::{Duration, Instant};
+
+    use rustix::process::{TimeStampCounterReadability, time_stamp_counter_readability};
 
     use super::*;
 
@@ -118,17 +147,38 @@ mod tests {
     }
 
     #[test]
-    fn the_trap_starts_wherever_the_processor_has_it_and_changes_no_answer() {
+    fn the_trap_of_cpuid_changes_no_answer() {
         assert!(*HAS_HANDLER);
-        // Even allowing the instruction fails where it cannot be trapped.
-        let can_trap = set_trap(false);
         let ask = || [(0, 0), (7, 0), (7, 1)].map(|(leaf, subleaf)| __cpuid_count(leaf, subleaf));
         let real = ask();
 
-        let trap = OwnTrap::start();
-        assert_eq!(trap.is_some(), can_trap);
+        let _trap = OwnTrap::start(true).unwrap();
         assert_eq!(ask(), real);
         assert_eq!(std::thread::spawn(ask).join().unwrap(), real);
+    }
+
+    #[test]
+    fn the_trap_of_rdtsc_harms_no_clock_and_no_new_thread_or_program() {
+        assert!(*HAS_HANDLER);
+        let trap = OwnTrap::start(false).unwrap();
+        // SAFETY: each x86-64 has the instruction.
+        let ticks = || unsafe { std::arch::x86_64::_rdtsc() };
+        let (first, begun) = (ticks(), Instant::now());
+
+        trap.renew();
+        assert!(begun.elapsed() > Duration::ZERO && counter::is_trapped());
+        assert!(ticks() > first);
+        trap.renew();
+        let inherited = std::thread::spawn(time_stamp_counter_readability).join().unwrap();
+        assert_eq!(inherited, Ok(TimeStampCounterReadability::Readable));
+
+        let [mut spawned, mut forked] = [(); 2].map(|()| Command::new("true"));
+        // SAFETY: the function does nothing.
+        unsafe { forked.pre_exec(|| Ok(())) };
+        for command in [&mut spawned, &mut forked] {
+            trap.renew();
+            assert!(command.status().unwrap().success());
+        }
     }
 
     #[test]

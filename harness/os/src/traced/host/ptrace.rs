@@ -75,6 +75,25 @@ impl Tracee {
         self.wait()
     }
 
+    /// Lets the processor raise `SIGTRAP` before this thread runs one of these instructions. `execve` removes them.
+    pub(crate) fn set_breakpoints(self, addresses: impl Iterator<Item = u64>) {
+        /// The debug register with two bits for each breakpoint, of which the lower one turns it on.
+        const CONTROL: usize = 7;
+
+        let set = |register: usize, value: u64| {
+            let offset = std::mem::offset_of!(libc::user, u_debugreg) + register * size_of::<u64>();
+            // SAFETY: the data is the word itself.
+            let _killed = unsafe { self.tell(libc::PTRACE_POKEUSER, offset as u64, value) };
+        };
+        let mut control = 0;
+        for (register, address) in addresses.enumerate() {
+            assert!(register < BREAKPOINTS, "the other debug registers hold no address");
+            set(register, address);
+            control |= 1 << (2 * register);
+        }
+        set(CONTROL, control);
+    }
+
     /// Asks a running thread to stop, without a signal that it could see.
     pub(crate) fn interrupt(self) {
         // SAFETY: the request takes no pointer.
@@ -345,5 +364,7 @@ unsafe impl Plain for Registers {}
 
 /// With this in `orig_rax`, Linux neither makes a call nor restarts one.
 pub(crate) const NO_CALL: u64 = u64::MAX;
+/// How many breakpoints the processor has for a thread.
+pub(crate) const BREAKPOINTS: usize = 4;
 /// The instruction `syscall`.
 pub(crate) const SYSCALL: [u8; 2] = [0x0f, 0x05];

@@ -11,9 +11,9 @@ use rustix::io::Errno;
 use super::ip::{IpSocket, IpState};
 use super::messages::{name_argument, place_for_name, write_name};
 use super::{netlink, unix};
-use crate::sockets::abi::addresses::{decode, decode_strictly, encode, family};
-use crate::sockets::abi::events::READABLE;
-use crate::sockets::{LinuxState, Options, Protocol, SocketKind};
+use crate::sockets::abi::addresses::{decode, decode_strictly, encode};
+use crate::sockets::abi::connections::OPEN_FLAGS;
+use crate::sockets::{Options, Protocol, SocketKind};
 use crate::traced::descriptors::{Class, Description, Descriptors, Direction, Kind};
 use crate::traced::{Call, Next, Outcome, Parts};
 
@@ -88,9 +88,8 @@ pub(super) fn handle(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts)
             call.record(address.to_string().as_bytes());
             descriptors.with_sockets(|it| it.stack.bind(id, address))?;
         }
-        libc::SYS_listen if !socket.is_tcp() => return Err(Errno::OPNOTSUPP),
         libc::SYS_listen => descriptors.with_sockets(|it| it.stack.listen(id, call.int(1)))?,
-        libc::SYS_shutdown => shut_down(descriptors, &description, socket, call.int(1))?,
+        libc::SYS_shutdown => descriptors.with_sockets(|it| it.stack.shutdown_call(id, call.int(1)))?,
         libc::SYS_getsockname => {
             tell(call, socket, descriptors.with_sockets(|it| it.stack.local_address(id))?)?;
         }
@@ -102,49 +101,28 @@ pub(super) fn handle(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts)
     Ok(Next::Done(0))
 }
 
-/// As in Linux, the first call after a handshake tells how that has ended.
 fn connect(
     call: &mut Call<'_>,
     descriptors: &Descriptors,
     description: &Arc<Description>,
     socket: &IpSocket,
 ) -> Outcome {
-    let id = socket.id;
     let name = name_argument(call)?;
-    if family(&name) == Some(libc::AF_UNSPEC) {
-        socket.state.lock().is_connecting = false;
-        return descriptors
-            .with_sockets(|it| if socket.is_tcp() { it.stack.abort(id) } else { it.stack.disconnect(id) })
-            .map(|()| Next::Done(0));
-    }
-
-    let was_connecting = socket.state.lock().is_connecting;
-    if !was_connecting {
-        let peer = if socket.is_tcp() {
-            decode_strictly(&name, socket.kind.is_v6)
-        } else {
-            decode(&name, socket.kind.is_v6)
-        }?;
+    if let Ok(peer) = decode(&name, socket.kind.is_v6) {
         call.record(peer.to_string().as_bytes());
-        descriptors.with_sockets(|it| it.stack.connect(id, peer))?;
-    }
-    if !socket.is_tcp() {
-        return Ok(Next::Done(0));
     }
 
-    let state = descriptors.with_sockets(|it| it.stack.linux_state(id))?;
-    socket.state.lock().is_connecting = state == LinuxState::SynSent;
-    match state {
-        LinuxState::SynSent if description.blocks() => {
+    let attempt = || descriptors.with_sockets(|it| it.stack.connect_call(socket.id, &name));
+    let result = match attempt() {
+        // Within a machine, the handshake is over by now.
+        Err(Errno::INPROGRESS) if description.blocks() => attempt(),
+        result => result,
+    };
+    match result {
+        Err(Errno::ALREADY) if description.blocks() => {
             descriptors.wait(call, description, Direction::Out).map_err(|_| Errno::INPROGRESS)
         }
-        LinuxState::SynSent => Err(if was_connecting { Errno::ALREADY } else { Errno::INPROGRESS }),
-        LinuxState::Close => descriptors.with_sockets(|it| {
-            let error = it.stack.take_error(id)?;
-            it.stack.abort(id)?;
-            Err(error.unwrap_or(Errno::CONNABORTED))
-        }),
-        _ => Ok(Next::Done(0)),
+        result => result.map(|()| Next::Done(0)),
     }
 }
 
@@ -155,20 +133,11 @@ fn accept(
     listener: &IpSocket,
 ) -> Outcome {
     let flags = accept_flags(call);
-    if !listener.is_tcp() {
-        return Err(Errno::OPNOTSUPP);
-    }
-    if flags & !OPEN_FLAGS != 0
-        || descriptors.with_sockets(|it| it.stack.linux_state(listener.id))? != LinuxState::Listen
-    {
-        return Err(Errno::INVAL);
-    }
-    if listener.events(descriptors) & READABLE == 0 {
-        return if description.blocks() {
-            descriptors.wait(call, description, Direction::In)
-        } else {
-            Err(Errno::AGAIN)
-        };
+    match descriptors.with_sockets(|it| it.stack.check_accept(listener.id, flags)) {
+        Err(Errno::AGAIN) if description.blocks() => {
+            return descriptors.wait(call, description, Direction::In);
+        }
+        checked => checked?,
     }
 
     // First, so that the connection goes on waiting if there is no number for it.
@@ -183,11 +152,7 @@ fn accept(
         return Err(error);
     }
 
-    let state = IpState {
-        options: listener.state.lock().options.clone(),
-        has_unset_options: true,
-        ..IpState::default()
-    };
+    let state = IpState { options: listener.state.lock().options.clone(), has_unset_options: true };
     descriptors.insert(
         call,
         number as RawFd,
@@ -195,29 +160,6 @@ fn accept(
         flags,
     );
     Ok(Next::Done(number))
-}
-
-fn shut_down(
-    descriptors: &Descriptors,
-    description: &Description,
-    socket: &IpSocket,
-    how: c_int,
-) -> Result<(), Errno> {
-    if !(libc::SHUT_RD..=libc::SHUT_RDWR).contains(&how) {
-        return Err(Errno::INVAL);
-    }
-    let reads = how != libc::SHUT_WR;
-    let writes = how != libc::SHUT_RD;
-    if socket.is_tcp() {
-        return descriptors.with_sockets(|it| it.stack.shut_down(socket.id, reads, writes));
-    }
-
-    // It takes effect even if it fails for want of a peer. Programs wake a blocked receiver that way.
-    let mut state = socket.state.lock();
-    state.is_read_shut |= reads;
-    state.is_write_shut |= writes;
-    descriptors.notify(description, u32::MAX);
-    descriptors.with_sockets(|it| it.stack.peer_address(socket.id)).map(drop)
 }
 
 /// Writes an address to the place that the second and third argument name.
@@ -240,6 +182,3 @@ pub(super) fn note(call: &mut Call<'_>, rest: &str) {
     let sentence = format!("`{}` {rest}", call.spec(call.machine).name);
     call.note(sentence);
 }
-
-/// What `socket` takes beside the type.
-pub(super) const OPEN_FLAGS: c_int = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;

@@ -9,65 +9,50 @@ use rustix::io::Errno;
 
 use super::ip::IpState;
 use super::messages::Ancillary;
-use crate::sockets::{Marks, is_broadcast};
+use crate::interface::{LOOPBACK_INDEX, NODE_INDEX};
+use crate::sockets::{Marks, Sending, is_broadcast};
 
-/// The number of the interface `lo`, in every network namespace.
-const LOOPBACK_INDEX: c_int = 1;
+/// Ancillary data overrides the options of the socket. Only what is for the receiver's version of IP counts.
+pub(super) fn chosen(state: &IpState, items: &[Ancillary], is_to_v6: bool) -> Result<Sending, Errno> {
+    let (level, [hops, class]) = if is_to_v6 {
+        (IPPROTO_IPV6, [libc::IPV6_UNICAST_HOPS, libc::IPV6_TCLASS])
+    } else {
+        (IPPROTO_IP, [libc::IP_TTL, libc::IP_TOS])
+    };
+    let option = |name| u8::try_from(number(state.options.get(&(level, name))?)?).ok();
+    let usual = Marks::default();
+    let marks =
+        Marks { hops: option(hops).unwrap_or(usual.hops), class: option(class).unwrap_or(usual.class) };
 
-/// How a datagram is to be sent.
-pub(super) struct Sending {
-    pub(super) source: Option<IpAddr>,
-    pub(super) marks: Marks,
-    /// The data is cut into datagrams of this length.
-    pub(super) segment_bytes: Option<usize>,
-}
-
-impl Sending {
-    /// Ancillary data overrides the options of the socket. Only what is for the receiver's version of IP counts.
-    pub(super) fn of(state: &IpState, items: &[Ancillary], is_to_v6: bool) -> Result<Self, Errno> {
-        let (level, [hops, class]) = if is_to_v6 {
-            (IPPROTO_IPV6, [libc::IPV6_UNICAST_HOPS, libc::IPV6_TCLASS])
-        } else {
-            (IPPROTO_IP, [libc::IP_TTL, libc::IP_TOS])
-        };
-        let option = |name| u8::try_from(number(state.options.get(&(level, name))?)?).ok();
-        let usual = Marks::default();
-        let marks =
-            Marks { hops: option(hops).unwrap_or(usual.hops), class: option(class).unwrap_or(usual.class) };
-
-        let mut sending = Self { source: None, marks, segment_bytes: None };
-        for Ancillary { kind, data } in items.iter().filter(|it| [level, libc::SOL_UDP].contains(&it.kind.0))
-        {
-            match *kind {
-                (IPPROTO_IP, libc::IP_PKTINFO) => {
-                    sending.source =
-                        Some(field::<4>(data, offset_of!(libc::in_pktinfo, ipi_spec_dst))?.into());
-                }
-                (IPPROTO_IPV6, libc::IPV6_PKTINFO) => sending.source = Some(field::<16>(data, 0)?.into()),
-                (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_HOPLIMIT) => {
-                    sending.marks.hops = mark(data)?.unwrap_or(marks.hops);
-                }
-                (IPPROTO_IP, libc::IP_TOS) | (IPPROTO_IPV6, libc::IPV6_TCLASS) => {
-                    sending.marks.class = mark(data)?.unwrap_or(marks.class);
-                }
-                (libc::SOL_UDP, libc::UDP_SEGMENT) => {
-                    sending.segment_bytes =
-                        Some(u16::from_ne_bytes(field(data, 0)?).into()).filter(|it| *it > 0);
-                }
-                _ => {}
+    let mut sending = Sending { marks, ..Sending::default() };
+    for Ancillary { kind, data } in items.iter().filter(|it| [level, libc::SOL_UDP].contains(&it.kind.0)) {
+        match *kind {
+            (IPPROTO_IP, libc::IP_PKTINFO) => {
+                sending.source = Some(field::<4>(data, offset_of!(libc::in_pktinfo, ipi_spec_dst))?.into());
             }
+            (IPPROTO_IPV6, libc::IPV6_PKTINFO) => sending.source = Some(field::<16>(data, 0)?.into()),
+            (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_HOPLIMIT) => {
+                sending.marks.hops = mark(data)?.unwrap_or(marks.hops);
+            }
+            (IPPROTO_IP, libc::IP_TOS) | (IPPROTO_IPV6, libc::IPV6_TCLASS) => {
+                sending.marks.class = mark(data)?.unwrap_or(marks.class);
+            }
+            (libc::SOL_UDP, libc::UDP_SEGMENT) => {
+                sending.segment_bytes = Some(u16::from_ne_bytes(field(data, 0)?).into()).filter(|it| *it > 0);
+            }
+            _ => {}
         }
-        // A socket of IPv6 also names the source of IPv4 in its own form.
-        for item in items.iter().filter(|it| !is_to_v6 && it.kind == (IPPROTO_IPV6, libc::IPV6_PKTINFO)) {
-            sending.source = Some(IpAddr::from(field::<16>(&item.data, 0)?).to_canonical());
-        }
-        Ok(sending)
     }
+    // A socket of IPv6 also names the source of IPv4 in its own form.
+    for item in items.iter().filter(|it| !is_to_v6 && it.kind == (IPPROTO_IPV6, libc::IPV6_PKTINFO)) {
+        sending.source = Some(IpAddr::from(field::<16>(&item.data, 0)?).to_canonical());
+    }
+    Ok(sending)
 }
 
 /// What a socket has asked to learn about each datagram, in the order of Linux. Servers of DNS and QUIC ask.
 pub(super) fn received(state: &IpState, to: IpAddr, Marks { hops, class }: Marks) -> Vec<Ancillary> {
-    let index = LOOPBACK_INDEX.to_ne_bytes();
+    let index = if to.is_loopback() { LOOPBACK_INDEX } else { NODE_INDEX }.to_ne_bytes();
     let int = |mark: u8| c_int::from(mark).to_ne_bytes().to_vec();
 
     // The level, the option that asks for an item, the item's type and its data.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
-use std::net::SocketAddr;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-use super::datagram_headers::{Sending, received};
+use super::datagram_headers::{chosen, received};
 use super::messages::{read_ancillary, read_name, write_header, write_name};
 use crate::sockets::abi::addresses::{decode, encode};
 use crate::sockets::abi::events::bits;
-use crate::sockets::{Protocol, ReceiveMode, SocketId, SocketKind};
+use crate::sockets::{Protocol, ReceiveMode, Sending, SocketId, SocketKind};
 use crate::traced::Call;
 use crate::traced::descriptors::{Descriptors, Message};
 
@@ -24,17 +23,10 @@ pub(crate) struct IpSocket {
 /// What Linux keeps above the protocol.
 #[derive(Default)]
 pub(super) struct IpState {
-    /// Whether a handshake has begun whose result no `connect` has returned.
-    pub(super) is_connecting: bool,
     /// The options without pointers that were set, by level and name. An accepted socket begins with its listener's.
     pub(super) options: BTreeMap<(c_int, c_int), Vec<u8>>,
     /// Whether the real socket has yet to get some of them.
     pub(super) has_unset_options: bool,
-    /// `shutdown`, for UDP.
-    pub(super) is_read_shut: bool,
-    pub(super) is_write_shut: bool,
-    /// The start of a datagram, from calls with `MSG_MORE`, and its receiver.
-    pub(super) begun: Option<(Vec<u8>, Option<SocketAddr>)>,
 }
 
 impl IpSocket {
@@ -43,12 +35,7 @@ impl IpSocket {
     }
 
     pub(crate) fn events(&self, descriptors: &Descriptors) -> u32 {
-        let mut readiness = descriptors.with_sockets(|it| it.stack.readiness(self.id));
-        let state = self.state.lock();
-        readiness.is_readable |= state.is_read_shut;
-        readiness.is_read_closed |= state.is_read_shut;
-        readiness.is_closed |= state.is_read_shut && state.is_write_shut;
-        bits(readiness)
+        bits(descriptors.with_sockets(|it| it.stack.readiness(self.id)))
     }
 
     pub(crate) fn send(
@@ -68,40 +55,16 @@ impl IpSocket {
                 if *call.progress() > 0 && it.stack.readiness(self.id).has_error {
                     return Err(Errno::CONNRESET);
                 }
-                it.stack.send(self.id, &[bytes], None)
+                it.stack.send(self.id, &[bytes], Sending::default())
             });
         }
 
         let to = message.name.map(|name| decode(&read_name(call, name)?, self.kind.is_v6)).transpose()?;
-        let mut state = self.state.lock();
-        if state.is_write_shut {
-            return Err(Errno::PIPE);
-        }
-        let (start, to) = state.begun.take().unwrap_or((Vec::new(), to));
-        // The model refuses what is longer than any datagram.
-        if message.has(libc::MSG_MORE) && start.len() + bytes.len() <= u16::MAX.into() {
-            state.begun = Some(([&start, bytes].concat(), to));
-        } else {
-            let peer = to.or_else(|| descriptors.with_sockets(|it| it.stack.peer_address(self.id).ok()));
-            let Sending { source, marks, segment_bytes } =
-                Sending::of(&state, &read_ancillary(call, message)?, peer.is_some_and(|it| it.is_ipv6()))?;
-            let mut rest = &[&start, bytes].concat()[..];
-            // Linux builds one large datagram, and cuts that.
-            match segment_bytes {
-                _ if rest.len() > u16::MAX.into() => return Err(Errno::MSGSIZE),
-                Some(bytes) if rest.len() > bytes * SEGMENTS_MAX => return Err(Errno::INVAL),
-                _ => {}
-            }
-            loop {
-                let (datagram, later) = rest.split_at(segment_bytes.unwrap_or(usize::MAX).min(rest.len()));
-                descriptors.with_sockets(|it| it.stack.send_from(self.id, &[datagram], to, source, marks))?;
-                rest = later;
-                if rest.is_empty() {
-                    break;
-                }
-            }
-        }
-        Ok(bytes.len())
+        let peer = to.or_else(|| descriptors.with_sockets(|it| it.stack.peer_address(self.id).ok()));
+        let chosen =
+            chosen(&self.state.lock(), &read_ancillary(call, message)?, peer.is_some_and(|it| it.is_ipv6()))?;
+        let how = Sending { to, has_more: message.has(libc::MSG_MORE), ..chosen };
+        descriptors.with_sockets(|it| it.stack.send(self.id, &[bytes], how))
     }
 
     /// Receives what is there. `blocks` tells whether the call would wait for more.
@@ -120,7 +83,7 @@ impl IpSocket {
             self.receive_bytes(call, descriptors, message, blocks)?
         } else {
             match self.receive_datagram(call, descriptors, message) {
-                Err(Errno::AGAIN) if blocks && self.state.lock().is_read_shut => 0,
+                Err(Errno::AGAIN) if blocks && self.events(descriptors) & libc::EPOLLRDHUP as u32 != 0 => 0,
                 result => return result,
             }
         };
@@ -193,6 +156,3 @@ impl IpSocket {
         Ok(if message.has(libc::MSG_TRUNC) { bytes.len() } else { fits })
     }
 }
-
-/// `UDP_MAX_SEGMENTS` of Linux.
-const SEGMENTS_MAX: usize = 128;

@@ -132,24 +132,21 @@ pub(super) fn write_header(
     call.memory.write_list(header_at + offset_of!(msghdr, msg_controllen) as u64, &fields)
 }
 
-/// The ancillary data of a message, up to the first item that is malformed.
+/// The ancillary data of a message.
 pub(super) fn read_ancillary(call: &Call<'_>, message: &Message) -> Result<Vec<Ancillary>, Errno> {
     let Some((header_at, control)) = message.header_at.zip(message.control) else { return Ok(Vec::new()) };
     let length: u64 = call.memory.read(header_at + offset_of!(msghdr, msg_controllen) as u64)?;
     let bytes: Vec<u8> = call.memory.read_list(control.address, length as usize)?;
 
     let mut rest = &bytes[..];
-    let items = std::iter::from_fn(|| {
-        let length = usize::from_ne_bytes(*rest.first_chunk()?);
-        let (level, item) = rest.get(size_of::<usize>()..length)?.split_first_chunk()?;
-        let (kind, data) = item.split_first_chunk()?;
-        rest = rest.get(length.next_multiple_of(align_of::<cmsghdr>())..).unwrap_or_default();
-        Some(Ancillary {
-            kind: (c_int::from_ne_bytes(*level), c_int::from_ne_bytes(*kind)),
-            data: data.to_vec(),
-        })
-    });
-    Ok(items.collect())
+    let mut items = Vec::new();
+    while let Some(header) = rest.first_chunk::<{ size_of::<cmsghdr>() }>() {
+        let [length, kind] = [0, 1].map(|word| u64::from_ne_bytes(header.as_chunks().0[word]));
+        let data = rest.get(header.len()..length as usize).ok_or(Errno::INVAL)?;
+        items.push(Ancillary { kind: (kind as c_int, (kind >> c_int::BITS) as c_int), data: data.to_vec() });
+        rest = rest.get((length as usize).next_multiple_of(align_of::<cmsghdr>())..).unwrap_or_default();
+    }
+    Ok(items)
 }
 
 /// The address that `bind` or `connect` was given.

@@ -1,5 +1,6 @@
 //! Keeps the host's time and chance out of netlink. The formats are those of netlink(7) and rtnetlink(7).
 
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 
 use libc::nlmsghdr;
@@ -55,23 +56,23 @@ pub(crate) fn clear_times(call: &Call<'_>, message: &Message, count: usize) -> R
     while let Some(&[a, b, c, d, low, high]) = rest.first_chunk::<6>() {
         let (body, after) = split(rest, size_of::<nlmsghdr>(), u32::from_ne_bytes([a, b, c, d]) as usize);
         for times in TIMES.iter().filter(|it| it.message == u16::from_ne_bytes([low, high])) {
-            clear(body.get_mut(times.fixed_bytes..).unwrap_or_default(), times.attributes, times.offset);
+            clear(body.get_mut(times.fixed_bytes..).unwrap_or_default(), times.attributes, &times.bytes);
         }
         rest = after;
     }
     call.memory.scatter(&message.buffers, 0, &bytes).map(drop)
 }
 
-/// Clears two times in the value that these nested attributes lead to.
-fn clear(mut rest: &mut [u8], attributes: &[u16], offset: usize) {
+/// Clears these bytes of the value that these nested attributes lead to.
+fn clear(mut rest: &mut [u8], attributes: &[u16], bytes: &Range<usize>) {
     let Some((wanted, inner)) = attributes.split_first() else {
-        rest.iter_mut().skip(offset).take(size_of::<[u32; 2]>()).for_each(|byte| *byte = 0);
+        rest.iter_mut().take(bytes.end).skip(bytes.start).for_each(|byte| *byte = 0);
         return;
     };
     while let Some(&[a, b, low, high]) = rest.first_chunk::<4>() {
         let (value, after) = split(rest, size_of::<libc::nlattr>(), u16::from_ne_bytes([a, b]).into());
         if u16::from_ne_bytes([low, high]) & libc::NLA_TYPE_MASK as u16 == *wanted {
-            clear(value, inner, offset);
+            clear(value, inner, bytes);
         }
         rest = after;
     }
@@ -84,30 +85,43 @@ fn split(bytes: &mut [u8], header_bytes: usize, length: usize) -> (&mut [u8], &m
     (item.get_mut(header_bytes..).unwrap_or_default(), after)
 }
 
-/// Where a kind of message has two times.
+/// Where a kind of message has what depends on real time.
 struct Times {
     message: u16,
     /// The size of the struct before its attributes.
     fixed_bytes: usize,
     attributes: &'static [u16],
-    offset: usize,
+    bytes: Range<usize>,
 }
 
-const TIMES: [Times; 3] = [
+const TIMES: [Times; 5] = [
+    // The kernel sends its own frames at real times, such as those that join a group.
+    Times {
+        message: libc::RTM_NEWLINK,
+        fixed_bytes: 16,
+        attributes: &[libc::IFLA_STATS],
+        bytes: 0..usize::MAX,
+    },
+    Times {
+        message: libc::RTM_NEWLINK,
+        fixed_bytes: 16,
+        attributes: &[libc::IFLA_STATS64],
+        bytes: 0..usize::MAX,
+    },
     // `cstamp` and `tstamp` of `ifa_cacheinfo`.
-    Times { message: libc::RTM_NEWADDR, fixed_bytes: 8, attributes: &[libc::IFA_CACHEINFO], offset: 8 },
+    Times { message: libc::RTM_NEWADDR, fixed_bytes: 8, attributes: &[libc::IFA_CACHEINFO], bytes: 8..16 },
     // `tstamp` and the random `reachable_time` of `ifla_cacheinfo`, whose place depends on the family of the request.
     Times {
         message: libc::RTM_NEWLINK,
         fixed_bytes: 16,
         attributes: &[libc::IFLA_AF_SPEC, libc::AF_INET6 as u16, IFLA_INET6_CACHEINFO],
-        offset: 4,
+        bytes: 4..12,
     },
     Times {
         message: libc::RTM_NEWLINK,
         fixed_bytes: 16,
         attributes: &[libc::IFLA_PROTINFO, IFLA_INET6_CACHEINFO],
-        offset: 4,
+        bytes: 4..12,
     },
 ];
 /// From `linux/if_link.h`.

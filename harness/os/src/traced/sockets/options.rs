@@ -1,16 +1,14 @@
 //! `setsockopt` and `getsockopt`. The real socket checks and keeps each option, and the model follows those that a peer sees.
 
 use std::ffi::c_int;
-use std::mem::offset_of;
 use std::os::fd::AsRawFd;
 
-use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, SOL_UDP, tcp_info};
+use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, SOL_UDP};
 use rustix::io::Errno;
 
 use super::connections::note;
 use super::ip::IpSocket;
 use super::messages::{place_for_name, write_name};
-use crate::sockets::SEGMENT_BYTES;
 use crate::sockets::abi::options::{apply, known};
 use crate::traced::descriptors::{Description, Descriptors, Kind};
 use crate::traced::{Call, Next, Outcome, Parts, raw_call};
@@ -77,31 +75,12 @@ pub(super) fn get(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) ->
     }
 
     let known = descriptors.with_sockets(|it| known(&mut it.stack, socket.id, option))?;
-    let mut value = match (option, known) {
-        ((IPPROTO_TCP, _), _) if !socket.is_tcp() => return Ok(Next::Pass),
-        ((IPPROTO_TCP, libc::TCP_INFO), Some(state)) => connection_info(state),
-        (_, Some(value)) => value.to_vec(),
-        (_, None) => return catch_up(call, socket).map(|()| Next::Pass),
-    };
+    let Some(mut value) = known else { return catch_up(call, socket).map(|()| Next::Pass) };
 
     let place = place_for_name(call, value_at, length_at)?;
     value.truncate(place.length as usize);
     write_name(call, place, length_at, &value)?;
     Ok(Next::Done(0))
-}
-
-/// A `tcp_info` with the state and the size of segments. That of the real socket would have real times.
-fn connection_info(state: [u8; 4]) -> Vec<u8> {
-    let segment = (SEGMENT_BYTES as u32).to_ne_bytes();
-    let mut info = vec![0; size_of::<tcp_info>()];
-    for (offset, field) in [
-        (0, state),
-        (offset_of!(tcp_info, tcpi_snd_mss), segment),
-        (offset_of!(tcp_info, tcpi_rcv_mss), segment),
-    ] {
-        info[offset..][..field.len()].copy_from_slice(&field);
-    }
-    info
 }
 
 /// Gives the real socket of an accepted connection the options of its listener. Few programs ever ask for them.
@@ -144,7 +123,7 @@ const ABSENT: [(c_int, c_int); 5] = [
 ];
 
 /// The options that the model does not follow, and that the report need not name.
-const UNREMARKABLE: [(c_int, c_int); 14] = [
+const UNREMARKABLE: [(c_int, c_int); 15] = [
     // `datagram_headers` answers these.
     (IPPROTO_IP, libc::IP_PKTINFO),
     (IPPROTO_IP, libc::IP_RECVTOS),
@@ -161,6 +140,7 @@ const UNREMARKABLE: [(c_int, c_int); 14] = [
     (IPPROTO_TCP, libc::TCP_CORK),
     (IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
     (IPPROTO_TCP, libc::TCP_FASTOPEN),
+    (IPPROTO_TCP, libc::TCP_FASTOPEN_CONNECT),
     (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT),
 ];
 

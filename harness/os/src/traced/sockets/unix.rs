@@ -12,11 +12,12 @@ use std::sync::Arc;
 use libc::{sa_family_t, stat};
 use rustix::io::Errno;
 
-use super::connections::{OPEN_FLAGS, accept_flags, note};
+use super::connections::{accept_flags, note};
 use super::messages::{name_argument, read_name};
 use super::netlink;
 use super::rights::InFlight;
 use crate::sockets::abi::addresses::family;
+use crate::sockets::abi::connections::OPEN_FLAGS;
 use crate::traced::descriptors::{ANY_PEER, Channel, Class, Description, Descriptors, Direction, Message};
 use crate::traced::{Call, Next, Outcome, Parts};
 

@@ -36,7 +36,7 @@ fn a_machine_has_its_own_localhost_and_lists_the_address_of_its_node() {
     assert_eq!(run(&mut rig, other, &["visit", "localhost"]), "ECONNREFUSED\n");
     assert_eq!(
         run(&mut rig, other, &["addresses"]),
-        format!("127.0.0.1\n{}\n", Subnet::default().address_of(1))
+        format!("lo 127.0.0.1 running\neth0 {} running broadcast\n", Subnet::default().address_of(1))
     );
 }
 
@@ -44,6 +44,12 @@ fn a_machine_has_its_own_localhost_and_lists_the_address_of_its_node() {
 fn a_connection_within_a_machine_can_be_accepted_as_soon_as_connect_returns() {
     let (mut rig, [machine, _], _built) = two_machines();
     assert_eq!(run(&mut rig, machine, &["visit-self"]), "0\n");
+}
+
+#[test]
+fn two_programs_that_talk_within_a_machine_let_time_pass() {
+    let (mut rig, [machine, _], _built) = two_machines();
+    assert_eq!(run(&mut rig, machine, &["chat"]), "100\n", "a round trip takes two wake-ups");
 }
 
 #[test]

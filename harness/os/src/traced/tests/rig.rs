@@ -218,7 +218,8 @@ impl Rig {
             match event {
                 Output::Send(packet) => sockets.stack.handle_packet(&packet),
                 Output::Timer(_, socket) => sockets.stack.handle_timeout(socket),
-                Output::Overflow(_) => {}
+                Output::Wake(socket) => sockets.wake(socket),
+                Output::Arrived(_) | Output::Overflow(_) => {}
             }
         }
         sockets.notify();

@@ -21,6 +21,7 @@ fn a_script_repeats_from_its_seed() {
             keeps_whole_trace: true,
             // That must not change the run.
             may_handle_faults: suffix.is_empty(),
+            has_no_foreign_code: suffix.is_empty(),
             leaves_cpuid: var("LEAVE_CPUID").is_ok(),
             ..Settings::default()
         };
@@ -66,14 +67,14 @@ fn chance_follows_the_seed() {
 #[test]
 fn a_thread_that_waits_without_a_call_lets_time_pass_and_repeats() {
     let guest = Guest::build();
-    for act in ["spin", "poll"] {
+    for act in ["spin", "poll", "count"] {
         let [first, second] = [(); 2].map(|()| {
             let mut rig = Rig::new(1);
             let (_, child) = guest.start(&mut rig, act);
             assert!(rig.finish(child).status.success());
             rig.programs.trace()
         });
-        assert_eq!(first.contains("spins at"), act == "spin");
+        assert_eq!(first.contains("spins at"), act != "poll");
         assert_same_lines(&first, &second);
     }
 }
@@ -82,7 +83,7 @@ fn a_thread_that_waits_without_a_call_lets_time_pass_and_repeats() {
 fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
     let guest = Guest::build();
     for (act, name) in
-        [("count", "a loop that computes"), ("unknown", "number 999"), ("io_uring", "`io_uring_setup`")]
+        [("hash", "a loop that computes"), ("unknown", "number 999"), ("io_uring", "`io_uring_setup`")]
     {
         let mut rig =
             Rig::with(1, Settings { computing_max: Some(Duration::from_millis(300)), ..Settings::default() });
@@ -91,10 +92,28 @@ fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
 
         let limit = rig.programs.limit().unwrap();
         assert!(limit.call.contains(name), "{limit:?}");
-        assert_eq!(limit.stack(), "the thread `guest 2` on `a` has made the call");
+        let stack = limit.stack();
+        assert!(stack.starts_with("the thread `guest 2` on `a` has met the limit"), "{stack}");
+        assert_eq!(
+            stack.contains("in main of guest"),
+            act != "io_uring",
+            "only a living thread has a stack: {stack}"
+        );
         assert_eq!(rig.status(child), None);
         assert!(!rig.programs.trace().contains("spins at"));
     }
+}
+
+#[test]
+fn a_wait_that_branches_on_its_count_is_a_limit_long_before_a_computation_is() {
+    let guest = Guest::build();
+    let mut rig = Rig::new(1);
+    guest.start(&mut rig, "bursts");
+    rig.run_for(SECOND);
+
+    let limit = rig.programs.limit().unwrap();
+    assert!(limit.call.contains("waits in a loop"), "{limit:?}");
+    assert!(limit.stack().contains("in wait_in_bursts of guest\n    in main of guest"), "{limit:?}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::delivery::Effect;
 use super::kernel::{Process, Thread};
-use super::spins::Patience;
+use super::patience::Patience;
 use super::{Kernel, Place, ProcessId, Rule};
 use crate::NodeIndex;
 use crate::threads::{Key, Reason, ThreadId, Wait};

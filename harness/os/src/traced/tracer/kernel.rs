@@ -13,14 +13,17 @@ use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use super::call::Attempt;
 use super::commands::Child;
 use super::delivery::{Effect, Signals};
+use super::spins::Loop;
 use super::table::Table;
 use super::trace::Event;
 use super::traps::Processor;
 use super::{Report, rules};
 use crate::linked::Simulated;
-use crate::threads::{Holder, Key, Limit, ThreadId, Threads};
+use crate::threads::{Holder, Key, Limit, Stack, ThreadId, Threads};
 use crate::traced::calls::{Futexes, Scheduling, Timers};
-use crate::traced::host::{Launcher, OwnTrap, Pinned, Puppet, Registers, SharedPage, Tracee, Watch};
+use crate::traced::host::{
+    Launcher, OwnTrap, Pinned, Puppet, Registers, SharedPage, Tracee, Watch, frames_of,
+};
 use crate::traced::{ChildId, MachineId, MachineSpec, Settings};
 
 /// What the tracer keeps in place of Linux, apart from descriptors and files.
@@ -46,7 +49,7 @@ pub(crate) struct Kernel {
     pub(super) boots: Random,
     last_id: u64,
     _pinned: Option<Pinned>,
-    _own_trap: Option<OwnTrap>,
+    pub(super) own_trap: Option<OwnTrap>,
 }
 
 pub(super) struct Machine {
@@ -57,6 +60,8 @@ pub(super) struct Machine {
     pub(super) uptime_offset_ns: u64,
     /// The uptime at which each thread began, by its id in the machine. That outlasts the thread, which may be a zombie.
     pub(super) starts_ns: BTreeMap<i32, u64>,
+    /// The calls of each zombie, with those of its children.
+    pub(super) calls_of_ended: BTreeMap<i32, u64>,
 }
 
 /// Numbers the processes of a run. A number is never used again.
@@ -82,6 +87,8 @@ pub(crate) struct Process {
     pub(crate) is_dumpable: bool,
     /// How many of its calls have stopped. That stands in for its processor time.
     pub(crate) calls: u64,
+    /// Those of the children that it has waited for, and of theirs.
+    pub(crate) calls_of_children: u64,
     pub(crate) refused: Option<Refusal>,
     pub(super) pidfd: Result<OwnedFd, Errno>,
 }
@@ -106,6 +113,10 @@ pub(crate) struct Thread {
     /// The futex that is cleared and woken at its end, or zero.
     pub(crate) clear_at_exit: u64,
     pub(crate) scheduling: Scheduling,
+    /// Its share of the calls of its process.
+    pub(crate) calls: u64,
+    /// The loops in which it waits without a call. Each has a breakpoint at its head.
+    pub(super) loops: Vec<Loop>,
     pub(super) node: Arc<str>,
     pub(super) attempt: Attempt,
     /// False only if no signal is pending for it.
@@ -151,7 +162,7 @@ impl Kernel {
         let page = SharedPage::new()?;
         let mut launcher = Launcher::start(&page, &rules::filter())?;
         let traps_cpuid = !settings.leaves_cpuid && launcher.set_cpuid_trap(settings.may_handle_faults);
-        let own_trap = if traps_cpuid && settings.may_handle_faults { OwnTrap::start() } else { None };
+        let own_trap = if settings.may_handle_faults { OwnTrap::start(traps_cpuid) } else { None };
 
         Ok(Self {
             system,
@@ -173,7 +184,7 @@ impl Kernel {
             boots: Random::apart(seed, "boots"),
             last_id: 0,
             _pinned: pinned,
-            _own_trap: own_trap,
+            own_trap,
         })
     }
 
@@ -195,15 +206,22 @@ impl Kernel {
 
     /// A thread has done something that is not modelled. No program runs from now on.
     pub(crate) fn limit(&mut self, id: ThreadId, call: String) {
-        let caller = match self.traced.get(&id) {
+        self.limit_with_remedy(id, call, LIMIT_REMEDY);
+    }
+
+    pub(super) fn limit_with_remedy(&mut self, id: ThreadId, call: String, remedy: &'static str) {
+        let (caller, frames) = match self.traced.get(&id) {
             Some(thread) => {
                 self.log(id, Event::Limit);
                 let name = self.threads.name_of(id);
-                Holder { node: thread.node.clone(), name, kernel_id: None }
+                (Holder { node: thread.node.clone(), name, kernel_id: None }, frames_of(thread.tracee))
             }
-            None => Holder { node: "the harness".into(), name: "the tracer".to_owned(), kernel_id: None },
+            None => (
+                Holder { node: "the harness".into(), name: "the tracer".to_owned(), kernel_id: None },
+                Vec::new(),
+            ),
         };
-        let limit = Limit { call, remedy: LIMIT_REMEDY, caller, backtrace: None };
+        let limit = Limit { call, remedy, caller, stack: Stack::OfProgram(frames) };
         self.threads.set_limit(self.report.limit.get_or_init(|| limit).clone());
         self.report.halt();
     }

@@ -25,6 +25,7 @@ impl Kernel {
             signals: Signals::default(),
             is_dumpable: true,
             calls: 0,
+            calls_of_children: 0,
             refused: None,
             pidfd: tracee.pidfd(),
         };
@@ -51,6 +52,8 @@ impl Kernel {
             registers: tracee.registers(),
             clear_at_exit: 0,
             scheduling: Scheduling::default(),
+            calls: 0,
+            loops: Vec::new(),
             node: spec.name.clone(),
             attempt: Attempt::default(),
             may_have_signals: !status.pending().is_empty(),
@@ -81,6 +84,7 @@ impl Kernel {
         thread.tracee = tracee;
         thread.tid = pid;
         thread.clear_at_exit = 0;
+        thread.loops.clear();
         thread.registers = tracee.registers();
         self.threads.set_name(main, thread_name(&Status::of(tracee)));
         self.timers.remove_posix(id);
@@ -141,7 +145,7 @@ impl Tracer {
     /// Removes a process all of whose threads are dying.
     pub(super) fn reap(&mut self, id: ProcessId) {
         let Self { kernel, parts } = self;
-        let Process { machine, child, .. } = *kernel.process(id);
+        let Process { machine, child, pid, calls, calls_of_children, .. } = *kernel.process(id);
         let parent = kernel.parent_of(id);
         let is_orphan = parent.is_none() && kernel.is_left_in_group(id);
         let threads = kernel.process(id).threads.clone();
@@ -165,6 +169,10 @@ impl Tracer {
         // Linux has undone its operations on semaphores, and has signalled its parent and perhaps its children.
         kernel.wake(Key::SystemV);
         if let Some(parent) = parent {
+            kernel
+                .machines
+                .entry(machine)
+                .and_modify(|it| _ = it.calls_of_ended.insert(pid, calls + calls_of_children));
             kernel.has_signalled(parent, None, libc::SIGCHLD);
         }
         kernel.find_death_signals(machine);

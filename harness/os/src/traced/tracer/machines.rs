@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use super::kernel::Machine;
@@ -21,7 +22,13 @@ impl Tracer {
         let uptime_offset_ns = (UPTIME_S_MIN + kernel.boots.below(UPTIME_S_MIN)) * 1_000_000_000;
         kernel.machines.insert(
             id,
-            Machine { spec: Arc::new(spec), init: None, uptime_offset_ns, starts_ns: BTreeMap::new() },
+            Machine {
+                spec: Arc::new(spec),
+                init: None,
+                uptime_offset_ns,
+                starts_ns: BTreeMap::new(),
+                calls_of_ended: BTreeMap::new(),
+            },
         );
 
         let booted = parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init));
@@ -68,6 +75,10 @@ impl Kernel {
         }
     }
 
+    pub(crate) fn address_of(&self, machine: MachineId) -> Ipv4Addr {
+        self.system.sockets().stack.hosts.subnet.address_of(self.spec(machine).host)
+    }
+
     pub(crate) fn uptime_offset_ns(&self, machine: MachineId) -> u64 {
         self.machines[&machine].uptime_offset_ns
     }
@@ -80,6 +91,11 @@ impl Kernel {
     /// The uptime at which a thread began. `init` is as old as its machine.
     pub(crate) fn start_ns(&self, machine: MachineId, tid: i32) -> u64 {
         self.machines[&machine].starts_ns.get(&tid).copied().unwrap_or(0)
+    }
+
+    /// Zero for a process that has only stopped.
+    pub(crate) fn take_calls_of_ended(&mut self, machine: MachineId, pid: i32) -> u64 {
+        self.machines.get_mut(&machine).and_then(|it| it.calls_of_ended.remove(&pid)).unwrap_or(0)
     }
 
     pub(crate) fn memory_kib(&self, machine: MachineId) -> u64 {

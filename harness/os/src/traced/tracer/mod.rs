@@ -15,6 +15,7 @@
 //! | `call` | what a handler can do, and what it answers |
 //! | `delivery` | which thread takes a signal, and when |
 //! | `traps` | answers `rdtsc` and `cpuid` |
+//! | `patience` | gives up a thread that does not stop |
 //! | `spins` | notices a thread that waits without a call |
 //! | `trace` | the list of calls, and its digest |
 //! | `report` | what other threads may read about a run |
@@ -25,6 +26,7 @@ mod delivery;
 mod kernel;
 mod lives;
 mod machines;
+mod patience;
 mod report;
 mod rules;
 mod spins;

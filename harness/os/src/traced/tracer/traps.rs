@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use super::Kernel;
 use super::kernel::Thread;
 use crate::threads::ThreadId;
-use crate::traced::host::{CPUID, Registers, SYSCALL_ADDRESS, Status};
+use crate::traced::host::{CPUID, RDTSC, RDTSCP, Registers, SYSCALL_ADDRESS, Status};
 use crate::traced::{Buffer, SignalSet, bytes_of};
 
 /// The processor as programs see it: the real one, without what differs between its cores or between runs.
@@ -101,9 +101,6 @@ impl Processor {
         })
     }
 }
-
-const RDTSC: &[u8] = &[0x0f, 0x31];
-const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 
 /// The bits of `cpuid` that name the core, or announce an instruction that cannot be trapped and does not repeat.
 const APIC_ID: u32 = 0xff << 24;

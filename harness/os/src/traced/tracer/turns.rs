@@ -8,10 +8,11 @@ use rustix::io::Errno;
 use super::call::{Attempt, OnSignal, OnStop};
 use super::delivery::Effect;
 use super::kernel::{Polling, Thread};
+use super::spins::Halt;
 use super::trace::{Answer, Event};
 use super::{Blocked, Call, Kernel, Next, Place, Tracer, rules};
 use crate::threads::{Interruption, Key, Reason, ThreadId, Turn, Wait};
-use crate::traced::host::{NO_CALL, Registers, Stop, encode_result};
+use crate::traced::host::{NO_CALL, OwnTrap, Registers, Stop, encode_result};
 
 impl Tracer {
     pub(crate) fn take_turn(&mut self, turn: Turn) {
@@ -21,6 +22,11 @@ impl Tracer {
         if turn.thread == self.kernel.timers.thread {
             self.kernel.ring_timers(&mut self.parts);
         } else {
+            self.kernel
+                .own_trap
+                .iter()
+                .filter(|_| self.kernel.settings.has_no_foreign_code)
+                .for_each(OwnTrap::renew);
             self.kernel.show_clocks(self.kernel.machine_of(self.kernel.thread(turn.thread).process));
             let wakes_max = self.kernel.threads.wakes() + u64::from(turn.slice.wakes);
             while self.run_one_call(turn, wakes_max).is_continue() {}
@@ -126,9 +132,16 @@ impl Kernel {
         self.page.renew_readings();
 
         for _ in 0..SIGNALS_MAX {
-            let Some(stop) = self.run_to_stop(id, signal.take()) else {
-                self.log(id, Event::Spin(tracee.registers().rip));
-                return self.park(id, Reason::Lock, Some(self.now_ns() + DELAY_NS_MAX));
+            let stop = match self.run_to_stop(id, signal.take()) {
+                Halt::Stop(stop) => stop,
+                Halt::Spin => {
+                    self.log(id, Event::Spin(tracee.registers().rip));
+                    return self.park(id, Reason::Lock, Some(self.now_ns() + DELAY_NS_MAX));
+                }
+                Halt::Round => {
+                    let until_ns = self.end_of_yield(id);
+                    return self.park(id, Reason::Lock, Some(until_ns));
+                }
             };
             match stop {
                 Stop::Call => {
@@ -165,6 +178,7 @@ impl Kernel {
         thread.place = Place::Entry;
         thread.registers = thread.tracee.registers();
         thread.attempt = Attempt { began_ns, ..Attempt::default() };
+        thread.calls += 1;
         thread.polling.calls += 1;
         thread.polling.spun = Duration::ZERO;
 

@@ -15,18 +15,28 @@ const TCP_HEADER_BYTES: usize = 24;
 impl Network {
     /// Sends a packet. Returns when its copies arrive.
     pub(crate) fn carry(&mut self, now_ns: u64, packet: &Packet) -> Vec<u64> {
+        let bytes = match &packet.body {
+            Body::Tcp(segment) => segment_bytes(&segment.data),
+            Body::Udp(data, _) => data.len(),
+            Body::PortUnreachable => 0,
+        };
+        let arrival_ns = |late: Duration| now_ns + LATENCY_NS + late.as_nanos() as u64;
+        let arrivals =
+            self.delays(now_ns, packet, bytes).map(|all| Vec::from_iter(all.into_iter().map(arrival_ns)));
+        self.record(now_ns, packet, arrivals.as_deref().map_err(|fault| *fault));
+        arrivals.unwrap_or_default()
+    }
+
+    /// Adds a packet to the digest and the capture, with the times at which its copies arrive, or the fault that has dropped it.
+    pub(crate) fn record(&mut self, now_ns: u64, packet: &Packet, fate: Result<&[u64], Key>) {
         let (data, tcp) = match &packet.body {
             Body::Tcp(segment) => (&segment.data[..], Some(segment.header)),
             Body::Udp(data, _) => (&data[..], None),
             Body::PortUnreachable => (&[][..], None),
         };
-        let bytes = if tcp.is_some() { segment_bytes(data) } else { data.len() };
-        let delays = self.delays(now_ns, packet, bytes);
-        let arrival_ns = |late: &Duration| now_ns + LATENCY_NS + late.as_nanos() as u64;
-        let arrivals: Vec<u64> = delays.iter().flatten().map(arrival_ns).collect();
-
+        let arrivals = fate.unwrap_or_default();
         let sent = [now_ns, packet.from_host as u64, packet.to_host as u64, u64::from(crc32fast::hash(data))];
-        sent.iter().chain(&arrivals).for_each(|word| self.digest.mix(*word));
+        sent.iter().chain(arrivals).for_each(|word| self.digest.mix(*word));
 
         if let Some(capture) = self.capture.as_mut().filter(|_| !matches!(packet.body, Body::PortUnreachable))
         {
@@ -38,12 +48,11 @@ impl Network {
                 from,
                 to,
                 data: data.into(),
-                dropped: delays.err(),
+                dropped: fate.err(),
                 service,
                 headers: None,
             });
         }
-        arrivals
     }
 
     /// Whether this is a TCP segment that is too large for its path, however often it is repeated.

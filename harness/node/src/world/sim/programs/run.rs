@@ -57,7 +57,7 @@ impl SimPrograms {
         logs: Option<Logs>,
         pulse: Arc<Pulse>,
         set_ups: SetUps,
-        keeps_whole_trace: bool,
+        settings: Settings,
     ) -> io::Result<Arc<Self>> {
         let root = shared.folders.root()?;
         let remover = Remover::start(&root)?;
@@ -75,11 +75,10 @@ impl SimPrograms {
 
         let files = shared.folders.shared_files().expect("a host that traces programs also simulates files");
         let settings = Settings {
-            keeps_whole_trace,
             may_handle_faults: scenario.has_only_commands(),
             // A program may work for many seconds within one moment of virtual time.
             on_progress: Some(Box::new(move || pulse.beat())),
-            ..Settings::default()
+            ..settings
         };
         let threads = sim.allow_threads(sim.seed);
         let tracer = Programs::new(sim.system.clone(), threads, files.clone(), sim.seed, settings)?;

@@ -119,7 +119,7 @@ impl<'a> Candidate<'a> {
             Some(logs.clone()),
             pulse.clone(),
             SetUps::default(),
-            false,
+            regatta_os::traced::Settings::default(),
         )?;
 
         let is_alone =

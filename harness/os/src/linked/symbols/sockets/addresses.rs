@@ -47,7 +47,7 @@ impl AddressIn {
         decode(self.bytes(), is_v6)
     }
 
-    fn bytes(&self) -> &[u8] {
+    pub(super) fn bytes(&self) -> &[u8] {
         // SAFETY: it has so many bytes, unless it is null.
         unsafe { super::transfer::bytes(self.0.cast(), self.1) }
     }

@@ -1,9 +1,9 @@
 //! Lets a thread of a node block on a descriptor: it tries the call, waits for a change, and tries again.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_uint};
 use std::time::Duration;
 
-use libc::{iovec, msghdr};
+use libc::{iovec, mmsghdr, msghdr};
 use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
@@ -83,6 +83,10 @@ pub(super) fn transfer(
     retry(|call| match call.sockets.descriptors.get(number) {
         Some(Descriptor::Simulated(id)) => match act(call) {
             Some(Err(Errno::AGAIN)) if may_block() => {
+                // That is a UDP socket after `shutdown`.
+                if direction == Direction::In && call.sockets.stack.readiness(id).is_read_closed {
+                    return Attempt::Done(Some(Ok(0)));
+                }
                 let timeout = call.sockets.stack.options(id).ok().and_then(|options| match direction {
                     Direction::In => options.receive_timeout,
                     Direction::Out => options.send_timeout,
@@ -105,11 +109,47 @@ pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: Addr
     let send = |parts: &[iovec]| {
         // SAFETY: as the caller says.
         transfer(number, Direction::Out, flags, |call| unsafe {
-            call.send(number, parts, flags, to)
+            call.send(number, parts, flags, to, None)
                 .or_else(|| to.is_none().then(|| call.send_to_pipe(number, parts, flags))?)
         })
     };
     complete(number, parts, flags, send(parts), send)
+}
+
+/// Unlike `recv`, a `read` of no bytes returns at once. The real descriptor does that.
+///
+/// # Safety
+/// Each part can be written.
+#[inline]
+pub(super) unsafe fn read(number: c_int, parts: &[iovec]) -> Answer {
+    if transfer::room(parts) == 0 {
+        return None;
+    }
+    // SAFETY: as the caller says.
+    transfer(number, Direction::In, 0, |call| unsafe { call.receive(number, parts, 0, AddressOut::NONE) })
+}
+
+/// Answers `recvmmsg`, which blocks for each message unless it has `MSG_WAITFORONE`.
+///
+/// # Safety
+/// There are so many messages.
+pub(super) unsafe fn receive_messages(
+    number: c_int,
+    messages: *mut mmsghdr,
+    count: c_uint,
+    mut flags: c_int,
+) -> Answer {
+    // SAFETY: as the caller says.
+    unsafe {
+        transfer::each(messages, count, |message| {
+            let answer =
+                transfer(number, Direction::In, flags, |call| call.receive_message(number, message, flags));
+            if flags & libc::MSG_WAITFORONE != 0 {
+                flags |= libc::MSG_DONTWAIT;
+            }
+            answer
+        })
+    }
 }
 
 /// Receives. With `MSG_WAITALL`, a call on a stream that blocks returns only when its parts are full.
@@ -211,7 +251,10 @@ pub(super) fn complete(
 /// Connects, and waits for the handshake if the socket blocks.
 pub(super) fn connect(number: c_int, peer: AddressIn) -> Answer {
     let begun = in_simulation(|call| call.connect(number, peer));
-    if begun != Some(Err(Errno::INPROGRESS)) || !threads::is_member() || !is_blocking(number) {
+    if !matches!(begun, Some(Err(Errno::INPROGRESS | Errno::ALREADY)))
+        || !threads::is_member()
+        || !is_blocking(number)
+    {
         return begun;
     }
 
@@ -220,8 +263,9 @@ pub(super) fn connect(number: c_int, peer: AddressIn) -> Answer {
             return Attempt::Done(Some(Err(Errno::BADF)));
         };
         let stack = &mut call.sockets.stack;
-        if stack.readiness(id).is_writable {
-            return Attempt::Done(Some(stack.take_error(id).and_then(|error| error.map_or(Ok(0), Err))));
+        let result = stack.connect_call(id, peer.bytes());
+        if result != Err(Errno::ALREADY) {
+            return Attempt::Done(Some(result.map(|()| 0)));
         }
         let timeout = stack.options(id).ok().and_then(|options| options.send_timeout);
         Attempt::Blocked(Blocked::on(id.key(), timeout, Errno::INPROGRESS))

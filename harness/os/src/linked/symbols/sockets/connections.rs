@@ -9,6 +9,7 @@ use super::addresses::{AddressIn, AddressOut};
 use super::undecided::{add_step, is_blocking, placeholder, set_options, undo_steps};
 use super::{Answer, Call, in_simulation};
 use crate::linked::{Escape, threads};
+use crate::sockets::abi::connections::OPEN_FLAGS;
 use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step, disown};
 
 impl Call<'_> {
@@ -17,7 +18,7 @@ impl Call<'_> {
     /// # Safety
     /// Nothing else knows this number.
     pub(super) unsafe fn opened(&mut self, number: c_int, domain: c_int, style: c_int) -> Result<(), Errno> {
-        let protocol = match style & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
+        let protocol = match style & !OPEN_FLAGS {
             _ if ![libc::AF_INET, libc::AF_INET6].contains(&domain) => None,
             libc::SOCK_STREAM => Some(Protocol::Tcp),
             libc::SOCK_DGRAM => Some(Protocol::Udp),
@@ -76,16 +77,13 @@ impl Call<'_> {
     }
 
     pub(super) fn connect(&mut self, number: c_int, peer: AddressIn) -> Answer {
-        if peer.has_no_family() {
-            return self.disconnect(number);
-        }
         let begun = |protocol| if protocol == Protocol::Tcp { Err(Errno::INPROGRESS) } else { Ok(0) };
         let read = |kind: SocketKind| match kind.protocol {
             Protocol::Tcp => peer.read_strictly(kind.is_v6),
             Protocol::Udp => peer.read(kind.is_v6),
         };
 
-        if let Some(socket) = self.undecided(number) {
+        if let Some(socket) = self.undecided(number).filter(|_| !peer.has_no_family()) {
             let peer = match read(socket.kind) {
                 Ok(peer) => peer,
                 Err(error) => return Some(Err(error)),
@@ -96,29 +94,15 @@ impl Call<'_> {
             }
         }
 
-        self.with_socket(number, |call, id, kind| {
-            call.sockets.stack.connect(id, read(kind)?)?;
-            begun(kind.protocol)
-        })
-    }
-
-    fn disconnect(&mut self, number: c_int) -> Answer {
-        self.with_socket(number, |call, id, kind| {
-            if kind.protocol == Protocol::Tcp {
-                call.lacks("AF_UNSPEC on a TCP socket");
-            }
-            call.sockets.stack.disconnect(id).map(|()| 0)
-        })
+        self.with_socket(number, |call, id, _| call.sockets.stack.connect_call(id, peer.bytes()).map(|()| 0))
     }
 
     pub(super) fn accept(&mut self, number: c_int, peer: AddressOut, flags: c_int) -> Answer {
         self.with_socket(number, |call, listener, kind| {
+            call.sockets.stack.check_accept(listener, flags)?;
             // First, so that the connection goes on waiting if there is no descriptor for it.
             let accepted = call.new_number(placeholder(kind, flags))?;
-            let (id, address) = call.sockets.stack.accept(listener).inspect_err(|_| {
-                // SAFETY: nothing else knows this number.
-                unsafe { libc::close(accepted) };
-            })?;
+            let (id, address) = call.sockets.stack.accept(listener)?;
 
             if let Some(options) = call.sockets.descriptors.inherited.get(&listener) {
                 set_options(accepted, options);
@@ -181,12 +165,7 @@ impl Call<'_> {
     }
 
     pub(super) fn shut_down(&mut self, number: c_int, how: c_int) -> Answer {
-        self.with_socket(number, |call, id, kind| {
-            if kind.protocol == Protocol::Udp {
-                call.lacks("`shutdown` on a UDP socket");
-            }
-            call.sockets.stack.shut_down(id, how != libc::SHUT_WR, how != libc::SHUT_RD).map(|()| 0)
-        })
+        self.with_socket(number, |call, id, _| call.sockets.stack.shutdown_call(id, how).map(|()| 0))
     }
 
     /// Forgets a descriptor of this simulation.

@@ -5,14 +5,14 @@ use std::ffi::c_int;
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
-use libc::epoll_event;
+use libc::{epoll_event, pollfd};
 use rustix::io::Errno;
 use rustix::net::{SocketAddrAny, SocketAddrUnix, getpeername, getsockname};
 
 use super::blocking::{Attempt, Blocked, retry};
 use super::{Answer, Call, checked, done, in_simulation};
 use crate::linked::{Escape, threads};
-use crate::sockets::abi::events::{ALWAYS_REPORTED, bits};
+use crate::sockets::abi::events::{ALWAYS_REPORTED, READABLE, bits};
 use crate::sockets::{Descriptor, PipeId, PollerId, Registration, Source};
 use crate::threads::Reason;
 
@@ -80,9 +80,10 @@ impl Call<'_> {
         }
 
         let is_for_threads = self.sockets.pollers.is_for_threads(poller);
-        let socket = match descriptor {
-            Some(Descriptor::Simulated(id)) => Ok(id),
-            Some(Descriptor::Undecided(_)) => self.make_simulated(number),
+        let source = match descriptor {
+            Some(Descriptor::Simulated(id)) => Ok(Source::Socket(id)),
+            Some(Descriptor::Undecided(_)) => self.make_simulated(number).map(Source::Socket),
+            Some(Descriptor::Poller(inner)) => Ok(Source::Poller(inner)),
             // While it is built, a runtime registers its waker and its pipe for signals.
             _ if operation != libc::EPOLL_CTL_ADD || self.sockets.pollers.building.is_some() => return None,
             Some(Descriptor::Pipe(pipe)) if is_for_threads && pipe != PipeId::UNIX => return None,
@@ -97,14 +98,14 @@ impl Call<'_> {
             }
         };
 
-        done(socket.and_then(|socket| {
+        done(source.and_then(|source| {
             let is_removal = operation == libc::EPOLL_CTL_DEL;
             let epoll_event { events, u64: token } = event
                 .or_else(|| is_removal.then_some(epoll_event { events: 0, u64: 0 }))
                 .ok_or(Errno::FAULT)?;
             let registration = Registration { poller, descriptor: number, events, token };
-            self.sockets.pollers.control(operation, Source::Socket(socket), registration)?;
-            if is_removal {
+            self.sockets.pollers.control(operation, source, registration)?;
+            if is_removal && let Source::Socket(socket) = source {
                 self.sockets.stack.end_chunks(socket);
             }
             Ok(())
@@ -123,7 +124,7 @@ impl Call<'_> {
         let id = self.poller(number)?;
         // A thread waits if it gets no event, so it has to see all sockets that have changed.
         let is_for_threads = self.sockets.pollers.is_for_threads(id);
-        let room = usize::try_from(count_max).ok()?;
+        let room = usize::try_from(count_max).ok().filter(|room| *room > 0)?;
         let mut changed =
             self.sockets.pollers.take_changed(id, if is_for_threads { usize::MAX } else { room });
         if changed.len() > 1 {
@@ -133,10 +134,7 @@ impl Call<'_> {
 
         let mut count = 0;
         for (source, registration) in changed {
-            let Source::Socket(socket) = source else {
-                unreachable!("a linked service registers only sockets")
-            };
-            let ready = bits(self.sockets.stack.readiness(socket)) & (registration.events | ALWAYS_REPORTED);
+            let ready = self.ready(source, registration);
             if count == count_max {
                 self.sockets.pollers.keep_changed(id, source);
             } else if ready != 0 {
@@ -159,6 +157,31 @@ impl Call<'_> {
         }
         poller.event_loop.has_polled(count > 0, timeout);
         Some(Ok(count as isize))
+    }
+
+    /// The events of a source that its registration asks for.
+    fn ready(&mut self, source: Source, registration: Registration) -> u32 {
+        let events = match source {
+            Source::Socket(socket) => bits(self.sockets.stack.readiness(socket)),
+            Source::Poller(inner) if self.has_events(inner, registration.descriptor) => READABLE,
+            Source::Poller(_) => 0,
+            Source::Other(_) => unreachable!("the kernel watches the pipes of a linked service"),
+        };
+        events & (registration.events | ALWAYS_REPORTED)
+    }
+
+    /// Whether `epoll_wait` would return an event for the poller with this number.
+    pub(super) fn has_events(&mut self, id: PollerId, number: c_int) -> bool {
+        let mut has_events = false;
+        for (source, registration) in self.sockets.pollers.take_changed(id, usize::MAX) {
+            if self.ready(source, registration) != 0 {
+                self.sockets.pollers.keep_changed(id, source);
+                has_events = true;
+            }
+        }
+        // SAFETY: it gets one descriptor.
+        has_events
+            || unsafe { libc::poll(&mut pollfd { fd: number, events: libc::POLLIN, revents: 0 }, 1, 0) } > 0
     }
 
     /// Something other than a node's runtime waits for a descriptor.

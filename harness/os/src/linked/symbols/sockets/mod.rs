@@ -218,10 +218,10 @@ redefine! {
     }
 
     fn read(number: c_int, data: *mut c_void, length: usize) -> isize {
-        blocking::transfer(number, Direction::In, 0, |call| call.read(number, &[transfer::part(data, length)]))
+        blocking::read(number, &[transfer::part(data, length)])
     }
     fn readv(number: c_int, parts: *const iovec, count: c_int) -> isize {
-        blocking::transfer(number, Direction::In, 0, |call| call.read(number, transfer::list(parts, count as usize)))
+        blocking::read(number, transfer::list(parts, count as usize))
     }
     fn recv(number: c_int, data: *mut c_void, length: usize, flags: c_int) -> isize {
         blocking::receive(number, &[transfer::part(data, length)], flags, AddressOut::NONE)
@@ -233,9 +233,7 @@ redefine! {
         message.as_mut().and_then(|message| blocking::receive_message(number, message, flags))
     }
     fn recvmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int, timeout: *mut timespec) -> c_int {
-        blocking::transfer(number, Direction::In, flags, |call| {
-            transfer::each(messages, count, |message| call.receive_message(number, message, flags))
-        })
+        blocking::receive_messages(number, messages, count, flags)
     }
 
     fn epoll_create(size: c_int) -> c_int {

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_int, c_ulong, c_void};
 
-use libc::{IPPROTO_TCP, SOL_SOCKET, socklen_t};
+use libc::{SOL_SOCKET, socklen_t};
 use rustix::io::Errno;
 
 use super::{Answer, Call, checked};
@@ -54,14 +54,17 @@ impl Call<'_> {
             let Some(known) = self.known_option(number, (level, name))? else { return Ok(0) };
             if !value.is_null() {
                 // SAFETY: the kernel has just written the length, and so many bytes.
-                unsafe { value.cast::<u8>().copy_from(known.as_ptr(), known.len().min(*length as usize)) };
+                unsafe {
+                    *length = (*length).min(known.len() as socklen_t);
+                    value.cast::<u8>().copy_from(known.as_ptr(), *length as usize);
+                }
             }
             Ok(0)
         }))
     }
 
-    /// The first bytes of an option, if those of the real socket are wrong.
-    fn known_option(&mut self, number: c_int, option: (c_int, c_int)) -> Result<Option<[u8; 4]>, Errno> {
+    /// The value of an option, if that of the real socket is wrong.
+    fn known_option(&mut self, number: c_int, option: (c_int, c_int)) -> Result<Option<Vec<u8>>, Errno> {
         let Some(Descriptor::Simulated(id)) = self.sockets.descriptors.get(number) else {
             let value = self.undecided(number).and_then(|socket| match option {
                 (SOL_SOCKET, libc::SO_ACCEPTCONN) => Some(c_int::from(socket.listens())),
@@ -70,14 +73,10 @@ impl Call<'_> {
                 }
                 _ => None,
             });
-            return Ok(value.map(c_int::to_ne_bytes));
+            return Ok(value.map(|value| value.to_ne_bytes().to_vec()));
         };
 
-        let value = known(&mut self.sockets.stack, id, option)?;
-        if option == (IPPROTO_TCP, libc::TCP_INFO) {
-            self.lacks("TCP_INFO");
-        }
-        Ok(value)
+        known(&mut self.sockets.stack, id, option)
     }
 
     /// Answers `ioctl`.
@@ -91,19 +90,24 @@ impl Call<'_> {
         argument: *mut c_void,
     ) -> Answer {
         let Descriptor::Simulated(id) = self.sockets.descriptors.get(number)? else { return None };
-        match request {
-            libc::FIONREAD if argument.is_null() => Some(Err(Errno::FAULT)),
-            libc::FIONREAD => Some(self.sockets.stack.unread(id).map(|bytes| {
-                // SAFETY: as the caller says.
-                unsafe { argument.cast::<c_int>().write_unaligned(bytes as c_int) };
-                0
-            })),
+        let count = match request {
+            libc::FIONREAD => self.sockets.stack.unread(id),
+            // For a socket, its name is `SIOCOUTQ`.
+            libc::TIOCOUTQ => Ok(self.sockets.stack.unacknowledged(id)),
             // The real socket keeps these flags.
-            libc::FIONBIO | libc::FIOCLEX | libc::FIONCLEX => None,
+            libc::FIONBIO | libc::FIOCLEX | libc::FIONCLEX => return None,
             _ => {
-                self.lacks("an `ioctl` other than FIONREAD on a socket");
-                None
+                self.lacks("an `ioctl` other than FIONREAD and SIOCOUTQ on a socket");
+                return None;
             }
+        };
+        if argument.is_null() {
+            return Some(Err(Errno::FAULT));
         }
+        Some(count.map(|bytes| {
+            // SAFETY: as the caller says.
+            unsafe { argument.cast::<c_int>().write_unaligned(bytes as c_int) };
+            0
+        }))
     }
 }

@@ -34,6 +34,8 @@ pub(super) fn open<const N: usize>(open: impl FnOnce() -> Result<(c_int, [c_int;
 
 /// A node starts a program. The pipes that it has just made are for that program, whose calls no one sees.
 pub(in crate::linked::symbols) fn starts_program() {
+    #[cfg(traces_programs)]
+    crate::linked::counter::set_trap(false);
     if threads::is_on_node() {
         in_simulation(|call| {
             call.sockets.descriptors.remove_unused_pipes();

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use super::blocking::{Attempt, Blocked, retry};
 use super::{Answer, Call, checked, in_simulation};
 use crate::linked::{Escape, threads};
-use crate::sockets::abi::events::{ALWAYS_REPORTED, SELECT_EVENTS, bits};
+use crate::sockets::abi::events::{ALWAYS_REPORTED, READABLE, SELECT_EVENTS, bits};
 use crate::sockets::{Descriptor, PipeId};
 use crate::threads::Reason;
 
@@ -108,6 +108,13 @@ impl Call<'_> {
                 Some(Descriptor::Pipe(id)) => {
                     self.sockets.descriptors.use_pipe(id);
                     keys.push(id.key());
+                }
+                Some(Descriptor::Poller(id)) if self.sockets.pollers.is_for_threads(id) => {
+                    let ready = if self.has_events(id, polled.fd) { READABLE as c_short } else { 0 };
+                    polled.revents = ready & polled.events;
+                    keys.push(id.key());
+                    has_real_descriptors |=
+                        self.sockets.pollers.get_mut(id).is_some_and(|it| it.has_real_descriptors);
                 }
                 _ => has_real_descriptors = true,
             }

@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
 use super::{Answer, Call, checked};
-use crate::sockets::{BUFFER_BYTES, Protocol, ReceiveMode, SocketId};
+use crate::sockets::{BUFFER_BYTES, Protocol, ReceiveMode, Sending, SocketId};
 
 impl Call<'_> {
     /// # Safety
@@ -19,6 +19,7 @@ impl Call<'_> {
         parts: &[iovec],
         flags: c_int,
         to: AddressIn,
+        segment_bytes: Option<usize>,
     ) -> Answer {
         self.with_socket(number, |call, id, kind| {
             check_pointers(parts)?;
@@ -29,12 +30,11 @@ impl Call<'_> {
             if flags & libc::MSG_OOB != 0 {
                 return if is_udp { Err(Errno::OPNOTSUPP) } else { call.send_urgent(id, &parts.concat()) };
             }
-            if is_udp && flags & libc::MSG_MORE != 0 {
-                call.lacks("MSG_MORE on a UDP socket");
-            }
 
             let to = (is_udp && !to.is_none()).then(|| to.read(kind.is_v6)).transpose()?;
-            call.sockets.stack.send(id, &parts, to).map(|sent| sent as isize)
+            let how =
+                Sending { to, segment_bytes, has_more: flags & libc::MSG_MORE != 0, ..Sending::default() };
+            call.sockets.stack.send(id, &parts, how).map(|sent| sent as isize)
         })
     }
 
@@ -42,7 +42,7 @@ impl Call<'_> {
     fn send_urgent(&mut self, id: SocketId, data: &[u8]) -> Result<isize, Errno> {
         self.lacks("MSG_OOB");
         let ordinary = &data[..data.len().saturating_sub(1)];
-        let sent = self.sockets.stack.send(id, &[ordinary], None)?;
+        let sent = self.sockets.stack.send(id, &[ordinary], Sending::default())?;
         Ok(if sent == ordinary.len() { data.len() } else { sent } as isize)
     }
 
@@ -66,7 +66,7 @@ impl Call<'_> {
                 return Ok(0);
             }
 
-            let sent = call.sockets.stack.send(id, &[&data[..read as usize]], None)?;
+            let sent = call.sockets.stack.send(id, &[&data[..read as usize]], Sending::default())?;
             match offset {
                 Some(offset) => *offset += sent as off_t,
                 None => _ = advance(sent as off_t),
@@ -90,32 +90,8 @@ impl Call<'_> {
         unsafe {
             let parts = list(message.msg_iov, message.msg_iovlen);
             let to = AddressIn::new(message.msg_name.cast(), message.msg_namelen);
-            let (Some(size), [whole]) = (segment_size(message), parts) else {
-                return self.send(number, parts, flags, to);
-            };
-
-            // QUIC libraries hand over many datagrams in one buffer.
-            for datagram in bytes(whole.iov_base, whole.iov_len).chunks(size) {
-                if let Err(error) =
-                    self.send(number, &[part(datagram.as_ptr().cast(), datagram.len())], flags, to)?
-                {
-                    return Some(Err(error));
-                }
-            }
-            Some(Ok(whole.iov_len as isize))
+            self.send(number, parts, flags, to, segment_size(message))
         }
-    }
-
-    /// Unlike `recv`, a `read` of no bytes returns at once. The real socket does that.
-    ///
-    /// # Safety
-    /// Each part can be written.
-    pub(super) unsafe fn read(&mut self, number: c_int, parts: &[iovec]) -> Answer {
-        if room(parts) == 0 {
-            return None;
-        }
-        // SAFETY: as the caller says.
-        unsafe { self.receive(number, parts, 0, AddressOut::NONE) }
     }
 
     /// # Safety
@@ -249,7 +225,7 @@ fn check_pointers(parts: &[iovec]) -> Result<(), Errno> {
     if has_null { Err(Errno::FAULT) } else { Ok(()) }
 }
 
-/// The value of `UDP_SEGMENT`, if the message has one.
+/// The value of `UDP_SEGMENT`, if the message has one. QUIC libraries hand over many datagrams in one buffer.
 ///
 /// # Safety
 /// The message is one for `sendmsg`.

@@ -46,7 +46,7 @@ pub(in crate::linked) fn find(threads: &Threads, is_given_up: bool) -> Option<Li
 
         let backtrace = is_given_up.then(|| trace(id, call)).flatten().map(Arc::new);
         let (call, remedy) = describe(call.number);
-        Some(Limit { call, remedy, caller, backtrace })
+        Some(Limit { call, remedy, caller, stack: crate::threads::Stack::OfService(backtrace) })
     })
 }
 

@@ -144,6 +144,7 @@ impl Explore {
         let count =
             self.seeds.as_ref().map(|seeds| (seeds.end - seeds.start).saturating_mul(sources.len() as u64));
         let mut progress = Progress::new(plan.time, count, keeping.shrinks);
+        let options = RunOptions { slow_runs: Some(progress.slow_runs()), ..options };
         let mut show = |exploration: &Exploration| {
             progress.show(&mut terminal.err, exploration);
             live.iter_mut().for_each(|live| live.show(exploration));

@@ -140,7 +140,9 @@ fn about(shrunk: &Shrunk, scenario: &Scenario, seed: u64, again: &str) -> String
     let message = shrunk.finding.message.lines().next().unwrap_or_default();
     let what = match shrunk.ended {
         Ended::Minimal => "This is what is needed for it".to_owned(),
-        Ended::Runs | Ended::Interrupted => format!("This is as small as it got in {} runs", shrunk.runs),
+        Ended::Runs | Ended::Stalled | Ended::Interrupted => {
+            format!("This is as small as it got in {} runs", shrunk.runs)
+        }
     };
     let mut about = format!(
         "{} with seed {seed} failed by {}: {message}. {what}. Again with:\n{again}",
@@ -160,7 +162,7 @@ fn report(shrunk: &Shrunk, again: &str, terminal: &mut Terminal<'_>) {
     writeln!(out, "from  {}", sizes(&shrunk.before));
     writeln!(out, "to    {}", sizes(&shrunk.after));
     let why = match shrunk.ended {
-        Ended::Minimal => "nothing that was tried makes it smaller",
+        Ended::Minimal | Ended::Stalled => "nothing that was tried makes it smaller",
         Ended::Runs => "no more runs were allowed; --runs N allows more",
         Ended::Interrupted => "interrupted",
     };

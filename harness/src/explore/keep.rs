@@ -209,7 +209,7 @@ impl Case<'_> {
     /// The text of the smallest file that fails in the same way.
     fn shrink(&mut self, scenario: &Arc<Scenario>) -> Option<String> {
         let options = RunOptions { seed: scenario.seed.unwrap_or(self.example.seed), ..self.options.clone() };
-        let shrunk = shrink::shrink(scenario, &options, shrink::runs_default(scenario), &mut |progress| {
+        let shrunk = shrink::shrink_finding(scenario, &options, &mut |progress| {
             let after = Some(extent(progress.best));
             if std::mem::replace(&mut self.discovery.after, after) != after {
                 (self.tell)(&self.discovery);

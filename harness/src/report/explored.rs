@@ -5,9 +5,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use owo_colors::Style;
+use parking_lot::Mutex;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
 use regatta_scenario::document::finding::Subject;
@@ -15,6 +17,7 @@ use regatta_text::{name_text, plural};
 
 use super::output::Output;
 use super::terminal::style;
+use crate::run::{Reached, SlowRuns};
 
 /// The width of the word that begins an entry, as in the report of runs.
 const WORD_WIDTH: usize = 11;
@@ -23,6 +26,8 @@ const NARROW: usize = 72;
 /// How often the progress is redrawn on a terminal, and how often it is logged elsewhere.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
 const LOG_EVERY: Duration = Duration::from_secs(10);
+/// A little longer than a slow run waits between its reports.
+const SLOW_RUN_SHOWN_FOR: Duration = Duration::from_secs(3);
 /// How many sources a list shows, and how many lines of values.
 const LISTED_MAX: usize = 5;
 const VALUE_LINES_MAX: usize = 12;
@@ -38,11 +43,19 @@ pub(crate) struct Progress {
     /// The number of findings that were shown.
     announced: usize,
     shown: Instant,
+    /// The latest report of a slow run, and when it came.
+    slow: Arc<Mutex<Option<(Instant, Reached)>>>,
 }
 
 impl Progress {
     pub(crate) fn new(time: Option<Duration>, runs: Option<u64>, shrinks: bool) -> Self {
-        Self { time, runs, shrinks, announced: 0, shown: Instant::now() }
+        Self { time, runs, shrinks, announced: 0, shown: Instant::now(), slow: Arc::default() }
+    }
+
+    /// Takes what slow runs report, for the next line.
+    pub(crate) fn slow_runs(&self) -> SlowRuns {
+        let slow = self.slow.clone();
+        SlowRuns::new(move |reached| *slow.lock() = Some((Instant::now(), reached)))
     }
 
     pub(crate) fn show(&mut self, out: &mut Output<'_>, exploration: &Exploration) {
@@ -63,11 +76,16 @@ impl Progress {
             return;
         }
         self.shown = Instant::now();
-        let (word, text) = match exploration.phase {
+        let (word, mut text) = match exploration.phase {
             Phase::Exploring => (self.elapsed(exploration), self.counts(exploration, is_narrow(out))),
             _ if self.shrinks => ("shrinking".to_owned(), findings_left(exploration)),
             _ => ("repeating".to_owned(), findings_left(exploration)),
         };
+        if let Some((at, Reached { seed, virtual_time, phase })) = &*self.slow.lock()
+            && at.elapsed() < SLOW_RUN_SHOWN_FOR
+        {
+            text += &format!("; seed {seed} is at {} s of virtual time, {phase}", virtual_time.as_secs());
+        }
         let line =
             if is_narrow(out) { format!("{word} {text}") } else { format!("{word:>WORD_WIDTH$}  {text}") };
         if out.live {

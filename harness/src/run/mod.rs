@@ -36,5 +36,5 @@ pub(crate) use bugs::{Signature, line_to_set_aside, why_not_known};
 pub(crate) use many::{Job, Progress, panic_text, run_all, simulate_if_asked};
 pub(crate) use observe::live;
 pub(crate) use play::{END, STANDSTILL_MIN, break_at};
-pub(crate) use session::{FaultOrigin, FaultRecord, Remark, RemarkKind, StepOutcome};
+pub(crate) use session::{FaultOrigin, FaultRecord, Reached, Remark, RemarkKind, SlowRuns, StepOutcome};
 pub(crate) use verdict::{Artifacts, COMMAND, RECOVERS_WITHIN, Skip, Undone, body_checks, finding_about};

@@ -38,7 +38,7 @@ const NO_SPEED: &str = "computing takes no virtual time, so the figures of a loa
 pub(super) fn fill_cache(scenario: Scenario) -> io::Result<()> {
     let pulse = Arc::new(Pulse::default());
     let patience = scenario.timeout.max(STANDSTILL_MIN);
-    watch(&pulse.clone(), patience, || (), move || SetUps::prepare(&scenario, &pulse)).map(drop)
+    watch(&pulse.clone(), patience, || (), || (), move || SetUps::prepare(&scenario, &pulse)).map(drop)
 }
 
 /// Completes the report of a simulation that has ended or was given up.

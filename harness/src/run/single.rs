@@ -13,7 +13,7 @@ use regatta_node::world::{
     RunSettings, SetUps, Sim, SimBackend, SimClock, SimPrograms, ViewParts,
 };
 use regatta_os::files::Files;
-use regatta_os::{linked, platform};
+use regatta_os::{linked, platform, traced};
 use regatta_scenario::document::finding::Subject;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
@@ -211,6 +211,7 @@ fn in_real_time(
         &context.pulse,
         runner.patience(),
         || (),
+        || (),
         move || {
             let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             tokio.spawn(async move { beating.beat().await });
@@ -234,7 +235,10 @@ fn in_real_time(
 
 fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
     let records = report.scenario.loads.is_empty();
-    let sim = Sim::new(options.seed, records.then(|| Capture::new(CAPTURE_BYTES)));
+    // The allocations of a capture and of a report would move the addresses that linked services see.
+    let is_unlinked = report.scenario.has_only_commands();
+    let captures = records && !(is_unlinked && options.omits_packets);
+    let sim = Sim::new(options.seed, captures.then(|| Capture::new(CAPTURE_BYTES)));
     let clock = Arc::new(SimClock(sim.clone()));
     let recorder = Recorder::simulated(clock.clone(), records);
     let context = context(report, options, clock, recorder);
@@ -247,7 +251,11 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         let play = runner.clone().play(report.clone());
         let sim = sim.clone();
         let context = context.clone();
-        let keeps_whole_trace = options.explain;
+        let settings = traced::Settings {
+            keeps_whole_trace: options.explain,
+            has_no_foreign_code: options.behaviours.is_of_command && !options.behaviours.is_of_suite,
+            ..traced::Settings::default()
+        };
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
@@ -256,15 +264,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             // This comes first, because programs must not inherit the filter that follows raw calls.
             if scenario.has_commands() {
                 let set_ups = SetUps::prepare(scenario, pulse)?;
-                SimPrograms::start(
-                    &sim,
-                    scenario,
-                    shared,
-                    logs.clone(),
-                    pulse.clone(),
-                    set_ups,
-                    keeps_whole_trace,
-                )?;
+                SimPrograms::start(&sim, scenario, shared, logs.clone(), pulse.clone(), set_ups, settings)?;
             }
             if shared.folders.files().is_some_and(|files| files.are_followed) && !scenario.has_only_commands()
             {
@@ -301,7 +301,9 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     });
 
     let recorder = &context.shared.recorder;
-    match watch(&context.pulse, runner.patience(), || limits::warn(&sim, &runner), simulate)? {
+    let goes_on =
+        || options.slow_runs.iter().filter(|_| is_unlinked).for_each(|it| it.report(runner.reached()));
+    match watch(&context.pulse, runner.patience(), || limits::warn(&sim, &runner), goes_on, simulate)? {
         Watched::Done(played) => {
             *report = played?.expect("only a simulation that stands still is halted");
             recorder.mix(&[sim.digest()]);

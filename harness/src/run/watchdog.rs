@@ -54,7 +54,7 @@ impl Stuck {
 }
 
 /// Does `work` on a new thread, until it is done or `pulse` has not beaten for `patience`. Calls `warn` once if that is
-/// long, after [`WARN_AFTER`].
+/// long, after [`WARN_AFTER`], and `goes_on` at each look.
 ///
 /// # Errors
 /// The operating system provides no thread.
@@ -65,6 +65,7 @@ pub(super) fn watch<T: Send + 'static>(
     pulse: &Pulse,
     patience: Duration,
     warn: impl FnOnce(),
+    goes_on: impl Fn(),
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Watched<T>> {
     // The watcher's allocations are no cost of a load.
@@ -97,6 +98,7 @@ pub(super) fn watch<T: Send + 'static>(
             if let Some(warn) = warn.take_if(|_| still >= WARN_AFTER) {
                 warn();
             }
+            goes_on();
             last = look;
         }
         Ok(Watched::Done(worker.join().unwrap_or_else(|panic| resume_unwind(panic))))

@@ -16,7 +16,6 @@ mod reduce;
 mod same;
 mod search;
 
-pub(crate) use reduce::runs_default;
 pub use reduce::shrink;
-pub(crate) use reduce::{ShrinkError, Shrunk};
+pub(crate) use reduce::{ShrinkError, Shrunk, runs_default, shrink_finding};
 pub(crate) use search::{Ended, Progress, Size};

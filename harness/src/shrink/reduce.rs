@@ -91,6 +91,25 @@ pub fn shrink(
     runs_max: usize,
     report: &mut dyn FnMut(&Progress),
 ) -> Result<Shrunk, ShrinkError> {
+    reduce(scenario, options, runs_max, false, report)
+}
+
+/// Reduces a finding of `explore`. A run of programs takes seconds, so their search ends when further runs gain little.
+pub(crate) fn shrink_finding(
+    scenario: &Arc<Scenario>,
+    options: &RunOptions,
+    report: &mut dyn FnMut(&Progress),
+) -> Result<Shrunk, ShrinkError> {
+    reduce(scenario, options, runs_default(scenario), scenario.has_commands(), report)
+}
+
+fn reduce(
+    scenario: &Arc<Scenario>,
+    options: &RunOptions,
+    runs_max: usize,
+    is_brief: bool,
+    report: &mut dyn FnMut(&Progress),
+) -> Result<Shrunk, ShrinkError> {
     let world = scenario.searched_in();
     let tries = if world == World::Sim { 1 } else { REAL_TRIES };
     let job = Job { scenario: scenario.clone(), world, seed: options.seed, twice: false };
@@ -118,9 +137,11 @@ pub fn shrink(
         options.standstill_max.or((finding.subject == Subject::Standstill).then_some(STANDSTILL_MIN));
     let mut search = Search {
         file: &scenario.file,
-        options: &RunOptions { standstill_max, ..options.clone() },
+        options: &RunOptions { standstill_max, omits_packets: true, ..options.clone() },
         runs_max,
         runs,
+        is_brief,
+        idle_since: None,
         tried: HashSet::new(),
         warnings_max: None,
         wanted,
@@ -137,7 +158,7 @@ pub fn shrink(
         return Err(match search.ended() {
             Ended::Interrupted => ShrinkError::Interrupted,
             Ended::Runs => ShrinkError::TooFewRuns,
-            Ended::Minimal => ShrinkError::Unrepeatable,
+            Ended::Minimal | Ended::Stalled => ShrinkError::Unrepeatable,
         });
     }
     let before = Size::of(&search.best);

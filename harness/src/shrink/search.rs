@@ -16,6 +16,8 @@ use crate::run::{Job, RunOptions, RunReport};
 const ROUNDS_MAX: usize = 5;
 /// How often one value is made simpler in a round.
 const SIMPLER_MAX: usize = 4;
+/// About what it takes to find that no process and no node of a small cluster can go.
+const IDLE_RUNS_MAX: usize = 4;
 
 /// How large a scenario is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +65,8 @@ pub enum Ended {
     Minimal,
     /// No run was left.
     Runs,
+    /// Further runs have gained little, and the search was to be brief.
+    Stalled,
     /// It was interrupted.
     Interrupted,
 }
@@ -73,6 +77,10 @@ pub(super) struct Search<'a> {
     pub(super) options: &'a RunOptions,
     pub(super) runs_max: usize,
     pub(super) runs: usize,
+    /// Whether it ends after [`IDLE_RUNS_MAX`] runs that remove nothing, once strikes and steps have had their turn.
+    pub(super) is_brief: bool,
+    /// The number of runs at which that time has last begun.
+    pub(super) idle_since: Option<usize>,
     /// The texts that were tried.
     pub(super) tried: HashSet<String>,
     /// The number of warnings about the first text that was tried.
@@ -104,11 +112,13 @@ impl Search<'_> {
                 // Fewer nodes make each later run cheaper.
                 while self.first_of(self.best.with_half_a_group(as_written)) {}
                 self.parts(Part::Step);
+                self.idle_since.get_or_insert(self.runs);
                 self.first_of(self.best.with_sleeps_joined());
                 self.parts(Part::Process);
                 while self.first_of(self.best.with_a_node_less(as_written)) {}
                 self.first_of(self.best.without_network());
             }
+            self.idle_since.get_or_insert(self.runs);
             self.first_of(self.best.without_process_order());
             self.first_of(self.best.without_constants());
             self.first_of(self.best.without_task_order());
@@ -150,6 +160,9 @@ impl Search<'_> {
             && self.fails_the_same(&draft)
             && (!self.controlled || self.passes_without_faults(&draft) == Some(true));
         if fails {
+            if Size::of(&draft) != Size::of(&self.best) {
+                self.idle_since = self.idle_since.and(Some(self.runs));
+            }
             self.best = draft;
         }
         fails
@@ -212,10 +225,14 @@ impl Search<'_> {
 
     /// Why the search ends now.
     pub(super) fn ended(&self) -> Ended {
-        match self.options.is_stopped() {
-            true => Ended::Interrupted,
-            false if self.runs >= self.runs_max => Ended::Runs,
-            false => Ended::Minimal,
+        if self.options.is_stopped() {
+            Ended::Interrupted
+        } else if self.runs >= self.runs_max {
+            Ended::Runs
+        } else if self.is_brief && self.idle_since.is_some_and(|since| self.runs >= since + IDLE_RUNS_MAX) {
+            Ended::Stalled
+        } else {
+            Ended::Minimal
         }
     }
 }

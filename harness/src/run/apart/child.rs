@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use super::messages::{Order, Reply};
 use super::{SOCKET_VARIABLE, ending};
 use crate::run::programs;
-use crate::run::session::{Breakpoint, RunOptions, command};
+use crate::run::session::{Breakpoint, RunOptions, SlowRuns, command};
 use crate::run::verdict::RunReport;
 
 /// Simulates a scenario in this process.
@@ -81,7 +81,12 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
     if let Some(folder) = order.disks {
         DISKS.get_or_init(|| folder);
     }
+    let for_progress = socket.try_clone()?;
     let mut options = RunOptions {
+        omits_packets: order.omits_packets,
+        slow_runs: Some(SlowRuns::new(move |reached| {
+            _ = write_line(&for_progress, &Reply::Reached(reached))
+        })),
         seed: order.seed,
         accept: order.accept,
         explain: order.explain,
@@ -108,8 +113,12 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
     send(socket, Reply::Finished(play(Arc::new(scenario), &options).result))
 }
 
-fn send(mut socket: UnixStream, reply: Reply) -> io::Result<()> {
-    socket.write_all((serde_json::to_string(&reply)? + "\n").as_bytes())?;
+fn write_line(mut socket: &UnixStream, reply: &Reply) -> io::Result<()> {
+    socket.write_all((serde_json::to_string(reply)? + "\n").as_bytes())
+}
+
+fn send(socket: UnixStream, reply: Reply) -> io::Result<()> {
+    write_line(&socket, &reply)?;
     // The parent now owns the temporary folder that the result names.
     std::mem::forget(reply);
     // macOS may refuse this after the parent has closed its half. The end of this process closes the socket too.

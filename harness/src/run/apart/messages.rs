@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::run::session::Moment;
+use crate::run::session::{Moment, Reached};
 use crate::run::verdict::RunResult;
 
 /// The scenario, and those options that a simulation reads.
@@ -30,6 +30,7 @@ pub(super) struct Order {
     pub(super) moment: Option<Moment>,
     pub(super) live: Option<RawFd>,
     pub(super) are_panics_quiet: bool,
+    pub(super) omits_packets: bool,
     /// Whether the child only fills the cache of set-ups, and sends no reply.
     pub(super) only_sets_up: bool,
     /// An empty folder for the disks of crashes, which goes away however the parent ends.
@@ -37,9 +38,11 @@ pub(super) struct Order {
     pub(super) disks: Option<String>,
 }
 
-/// The one line with which the child answers.
+/// A line of the child. A result is the last line.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Reply {
+    /// The run goes on.
+    Reached(Reached),
     /// The run has ended.
     Finished(RunResult),
     /// The service is ending the process, and the run has recorded this.

@@ -1,6 +1,6 @@
 //! Starts the process of a simulation, and waits for its result.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Write};
 use std::net::Shutdown;
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::os::unix::net::UnixStream;
@@ -30,6 +30,8 @@ const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
 const FIXED_VARIABLES: [(&str, &str); 2] = [("RUST_LIB_BACKTRACE", "0"), ("TZ", "UTC0")];
 /// How often the parent looks whether the run has to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// A result can have many megabytes.
+const READ_BYTES: usize = 64 << 10;
 
 /// Whether a simulation with these options gets its own process.
 pub(in crate::run) fn is_possible(scenario: &Scenario, options: &RunOptions) -> bool {
@@ -60,7 +62,7 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
     let disks = folder.and_then(|it| it.keep().into_os_string().into_string().ok());
 
     let (answer, status) = carry_out(&Order { disks, ..order(options, report) }, options)?;
-    match answer.as_deref().map(serde_json::from_str).transpose()? {
+    match answer {
         Some(Reply::Finished(result)) => report.result = result,
         None if options.is_stopped() => {
             report.add(Outcome::Interrupted, Subject::Interrupted, "it had no result yet".to_owned());
@@ -80,7 +82,7 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
             report.result = result;
             report_end(status, report);
         }
-        None => {
+        None | Some(Reply::Reached(_)) => {
             report.notes.push(
                 "the program has ended before it could hand over the run's log, disks and faults".into(),
             );
@@ -94,20 +96,18 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
 }
 
 /// Returns the reply of a new process, and how that has ended.
-fn carry_out(order: &Order, options: &RunOptions) -> io::Result<(Option<String>, ExitStatus)> {
-    let (mut socket, mut child) = platform::spawning(|| {
+fn carry_out(order: &Order, options: &RunOptions) -> io::Result<(Option<Reply>, ExitStatus)> {
+    let (socket, mut child) = platform::spawning(|| {
         let (socket, far_end) = UnixStream::pair()?;
         // macOS refuses this once the far end is closed.
         socket.set_read_timeout(Some(LOOK_EVERY))?;
         io::Result::Ok((socket, start(far_end.as_raw_fd(), order.live)?))
     })?;
 
-    let answer = ask(&mut socket, order, options);
+    let answer = ask(&socket, order, options);
     drop(socket);
     let status = child.wait()?;
-
-    // A process that has died has not written the end of its line.
-    Ok((answer.ok().filter(|answer| answer.ends_with('\n')), status))
+    Ok((answer?, status))
 }
 
 /// Fails a run whose process has ended before the verdict.
@@ -162,6 +162,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
         moment: options.moment.clone(),
         live: options.live.as_ref().map(|file| file.as_raw_fd()),
         are_panics_quiet: are_panics_quiet(),
+        omits_packets: options.omits_packets,
         only_sets_up: false,
         disks: None,
     }
@@ -200,19 +201,26 @@ fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
     unsafe { command.pre_exec(prepare) }.spawn()
 }
 
-/// Sends the order, and reads until the process closes the socket. The end of our half tells it to stop.
-fn ask(socket: &mut UnixStream, order: &Order, options: &RunOptions) -> io::Result<String> {
-    socket.write_all((serde_json::to_string(order)? + "\n").as_bytes())?;
+/// Sends the order, and reads up to the result. `None` if the process has died before. The end of our half tells it to stop.
+fn ask(mut socket: &UnixStream, order: &Order, options: &RunOptions) -> io::Result<Option<Reply>> {
+    if socket.write_all((serde_json::to_string(order)? + "\n").as_bytes()).is_err() {
+        return Ok(None);
+    }
 
-    let mut answer = Vec::new();
-    while let Err(error) = socket.read_to_end(&mut answer) {
-        if error.kind() != ErrorKind::WouldBlock {
-            return Err(error);
+    let mut lines = BufReader::with_capacity(READ_BYTES, socket);
+    let mut line = Vec::new();
+    loop {
+        match lines.read_until(b'\n', &mut line) {
+            Ok(_) if line.ends_with(b"\n") => match serde_json::from_slice(&std::mem::take(&mut line))? {
+                Reply::Reached(reached) => options.slow_runs.iter().for_each(|it| it.report(reached.clone())),
+                result => return Ok(Some(result)),
+            },
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            _ => return Ok(None),
         }
         if options.is_stopped() {
             // macOS fails the second time, and the result is still to come.
             let _closed = socket.shutdown(Shutdown::Write);
         }
     }
-    String::from_utf8(answer).map_err(io::Error::other)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,7 +22,7 @@ use super::stops::Stops;
 use super::upgrade::judge_builds;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
-use crate::run::session::{Session, StepOutcome};
+use crate::run::session::{Reached, Session, StepOutcome};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
     Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
@@ -47,6 +48,9 @@ pub(crate) struct ScenarioRunner {
     /// Held by the load that has its turn.
     pub(super) turn: tokio::sync::Mutex<()>,
     pub(super) stage: Mutex<Stage>,
+    /// How many steps have begun, or more than there are once all have ended. Another thread reads it without a lock, for which
+    /// a simulation would wait in real time.
+    steps_begun: AtomicUsize,
 }
 
 /// How far a run has come.
@@ -72,6 +76,7 @@ impl ScenarioRunner {
             sequences: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             stage: Mutex::new(Stage::Steps),
+            steps_begun: AtomicUsize::new(0),
         })
     }
 
@@ -106,6 +111,7 @@ impl ScenarioRunner {
             played = self.stops.limit(within, self.play_steps()) => played,
         };
         results.lock().steps_ended.get_or_insert(self.session.points.now());
+        self.steps_begun.store(usize::MAX, Relaxed);
         self.injector.over.send_replace(true);
         let lifted = timeout(STOP_WITHIN, async {
             for nemesis in nemeses {
@@ -286,6 +292,19 @@ impl ScenarioRunner {
         self.session.cluster.stop_all().await.iter().map(ToString::to_string).collect()
     }
 
+    /// How far the run has come. Any thread may ask.
+    pub(crate) fn reached(&self) -> Reached {
+        let Session { scenario, options, shared, .. } = &*self.session;
+        let count = scenario.steps.len();
+        let phase = match self.steps_begun.load(Relaxed) {
+            0 => "starting its nodes".to_owned(),
+            usize::MAX => "in the calm phase or the checks after it".to_owned(),
+            number if number > count => "waiting for its loads".to_owned(),
+            number => format!("in step {number} of {count}"),
+        };
+        Reached { seed: options.seed, virtual_time: shared.recorder.now(), phase }
+    }
+
     /// What the run is doing, with the line of the file.
     pub(super) fn position(&self) -> (Option<usize>, Position) {
         let Session { scenario, points, results, .. } = &*self.session;
@@ -342,6 +361,7 @@ impl ScenarioRunner {
             }
         }
         for index in 0..=scenario.steps.len() {
+            self.steps_begun.store(index + 1, Relaxed);
             let goes_on = self.stops.before_step(index).await;
             let done = match scenario.steps.get(index) {
                 _ if !goes_on => false,

@@ -8,6 +8,7 @@ mod moment;
 mod options;
 mod output;
 mod remark;
+mod slow_runs;
 mod state;
 mod step;
 
@@ -19,5 +20,6 @@ pub(crate) use moment::{condition_ids, explained};
 pub(crate) use options::Breakpoint;
 pub use options::RunOptions;
 pub(crate) use remark::{Remark, RemarkKind};
+pub(crate) use slow_runs::{Reached, SlowRuns};
 pub(crate) use state::{Session, step_at};
 pub(crate) use step::{StepOutcome, StepState};

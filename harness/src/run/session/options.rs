@@ -9,6 +9,7 @@ use regatta_node::behaviour::Behaviours;
 use tokio::sync::watch;
 
 use super::moment::Moment;
+use super::slow_runs::SlowRuns;
 use crate::world::{DockerOptions, PreviousBuild};
 
 /// The choices of a run.
@@ -66,6 +67,12 @@ pub struct RunOptions {
     /// Where the run writes its [frames](regatta_scenario::document::live).
     #[doc(hidden)]
     pub live: Option<Arc<std::fs::File>>,
+    /// Whether a simulation of programs captures no packets, because only its verdict is wanted.
+    #[doc(hidden)]
+    pub omits_packets: bool,
+    /// Where a simulation of programs says how far it has come, every few seconds of real time.
+    #[doc(hidden)]
+    pub slow_runs: Option<SlowRuns>,
     /// Becomes `true` when the run has to stop.
     pub stop: Option<watch::Receiver<bool>>,
 }

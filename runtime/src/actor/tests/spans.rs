@@ -17,12 +17,15 @@ struct Kept(Arc<Mutex<Vec<u8>>>);
 impl Kept {
     /// Logs this thread's lines from `debug` on, until the guard is dropped.
     fn begin(&self) -> tracing::subscriber::DefaultGuard {
-        let subscriber = tracing_subscriber::fmt()
+        tracing::subscriber::set_default(self.subscriber())
+    }
+
+    fn subscriber(&self) -> impl tracing::Subscriber + use<> {
+        tracing_subscriber::fmt()
             .with_max_level(tracing::Level::DEBUG)
             .with_ansi(false)
             .with_writer(self.clone())
-            .finish();
-        tracing::subscriber::set_default(subscriber)
+            .finish()
     }
 
     fn line(&self, with: &str) -> String {
@@ -71,12 +74,13 @@ async fn log_lines_of_a_body_have_its_pid() {
 #[tokio::test]
 async fn log_lines_of_a_node_have_its_name_and_the_connections_generation() {
     let kept = Kept::default();
-    let _log = kept.begin();
+    // On a busy machine, the thread that stands in for a late driver logs too.
+    tracing::subscriber::set_global_default(kept.subscriber()).expect("no other test sets it");
     let identity = Identity::generate().expect("an identity");
     let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
-    let (a, b) = (bind("a").expect("it starts"), bind("b").expect("it starts"));
+    let (a, b) = (bind("dials").expect("it starts"), bind("listens").expect("it starts"));
     a.connect(b.local_addr().expect("it runs")).await.expect("the dial succeeds");
-    b.settled(|b| b.peers() == ["a"]).await;
+    b.settled(|b| b.peers() == ["dials"]).await;
     for node in [&a, &b] {
         let span = format!("node{{name={} incarnation={}}}", node.name(), node.id().incarnation);
         let line = kept.line(&format!("connection up node={}", node.name()));

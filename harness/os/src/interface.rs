@@ -92,10 +92,10 @@ pub const fn hardware_address(address: Ipv4Addr) -> [u8; 6] {
 /// Writes what a machine with this address sees in `/sys/class/net`. The host's own folder shows the host's interfaces.
 pub fn write_descriptions(folder: &Path, address: Ipv4Addr) -> io::Result<()> {
     let own = hardware_address(address).map(|byte| format!("{byte:02x}")).join(":");
-    let names = ["address", "flags", "ifindex", "mtu", "operstate", "type"];
+    let names = ["address", "carrier", "flags", "ifindex", "mtu", "operstate", "type"];
     let interfaces = [
-        ("lo", ["00:00:00:00:00:00", "0x9", &LOOPBACK_INDEX.to_string(), "65536", "unknown", "772"]),
-        ("eth0", [&own, "0x1083", &NODE_INDEX.to_string(), "1500", "up", "1"]),
+        ("lo", ["00:00:00:00:00:00", "1", "0x9", &LOOPBACK_INDEX.to_string(), "65536", "unknown", "772"]),
+        ("eth0", [&own, "1", "0x1083", &NODE_INDEX.to_string(), "1500", "up", "1"]),
     ];
     for (interface, values) in interfaces {
         let folder = folder.join(interface);

@@ -25,6 +25,7 @@ mod tests;
 mod turns;
 mod wait;
 
+#[cfg(all(shared_glibc, not(regatta_portable)))]
 pub(crate) use limits::Stack;
 pub use limits::{Holder, Limit};
 pub use preemption::Preemption;

@@ -81,7 +81,14 @@ int main(int count, char **arguments) {
         pthread_create(&thread, NULL, set_flag_under_locks, NULL);
         for (int time = 1; time <= 3; time++) printf("%ld\n", poll_under_locks(time));
     } else if (strcmp(act, "bursts") == 0) {
+        pthread_create(&thread, NULL, set_flag_later, NULL);
         wait_in_bursts();
+    } else if (strcmp(act, "bounded") == 0) {
+        // Neither bound shows in the flags of some rounds.
+        long count = 0, rounds = 0;
+        while (!(count >> 26)) count++;
+        for (long at = 0; at < 256 * count; at += 256) rounds++;
+        return count != 1 << 26 || rounds != count;
     } else if (strcmp(act, "hash") == 0) {
         for (;;) flag = flag * 6364136223846793005 + 1;
     } else if (strcmp(act, "compute") == 0) {

@@ -222,7 +222,9 @@ static void processor_times(void) {
     pthread_create(&thread, NULL, use_processor, NULL);
     pthread_join(thread, NULL);
     SHOW(used_us(RUSAGE_SELF) - all > used_us(RUSAGE_THREAD) - own + 5000);
-    SHOW(status_of(CHILD(use_processor(NULL), 0)) ?: used_us(RUSAGE_CHILDREN) - of_children > 5000);
+    pid_t child = CHILD(use_processor(NULL), 0);
+    SHOW(waitid(P_PID, child, &(siginfo_t){0}, WEXITED | WNOWAIT) ?: used_us(RUSAGE_CHILDREN) - of_children);
+    SHOW(status_of(child) ?: used_us(RUSAGE_CHILDREN) - of_children > 5000);
 }
 
 void probe_processes(void) {

@@ -4,7 +4,6 @@
 mod conformance;
 mod findings;
 mod hosted;
-#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 mod probe;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 mod rarer_waits;
@@ -29,7 +28,6 @@ pub(crate) use self::hosted::{
     a_panic_counts_once_in_every_world_although_the_service_has_a_hook,
     a_run_is_invalid_if_threads_serve_after_their_main_has_returned,
 };
-#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 pub(crate) use self::probe::the_probe_of_programs_gets_the_results_of_the_kernel_in_a_linked_service;
 use super::conformance::under_valgrind;
 use super::sockets::recorded;
@@ -40,11 +38,11 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add_program("calls of threads", conformance::run);
     #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
     {
-        behaviours.add_program("probe", probe::run);
         behaviours.add_program("rarer waits", rarer_waits::run);
         behaviours.add_program("unmodelled", unmodelled::make_call);
         behaviours.add_program("only instance", unmodelled::only_instance);
     }
+    behaviours.add_program("probe", probe::run);
     findings::add(behaviours);
     hosted::add(behaviours);
     services::add(behaviours);

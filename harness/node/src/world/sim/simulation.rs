@@ -314,7 +314,7 @@ impl Sim {
                     }
                 }
                 Output::Arrived(packet) => {
-                    self.network.lock().record(self.now_ns(), &packet, Ok(&[self.now_ns()]))
+                    self.network.lock().record(self.now_ns(), &packet, Ok(&[self.now_ns()]));
                 }
                 Output::Wake(socket) => {
                     self.queue.lock().add(self.now_ns() + WAKE_NS, SimEvent::Wake(socket));

@@ -43,7 +43,7 @@ fn connection_info(stack: &mut Stack, id: SocketId) -> Result<Vec<u8>, Errno> {
         (offset_of!(tcp_info, tcpi_rcv_mss), SEGMENT_BYTES as u64),
         (offset_of!(tcp_info, tcpi_unacked), in_flight_bytes.div_ceil(SEGMENT_BYTES) as u64),
         (offset_of!(tcp_info, tcpi_snd_cwnd), (window_bytes / SEGMENT_BYTES) as u64),
-        (offset_of!(tcp_info, tcpi_rtt), round_trip_ns / 1_000),
+        (offset_of!(tcp_info, tcpi_rtt), (round_trip_ns / 1_000).max(1)),
         (offset_of!(tcp_info, tcpi_last_ack_recv), (stack.now_ns - heard_ns) / 1_000_000),
     ] {
         info[offset..][..size_of::<u32>()].copy_from_slice(&(value as u32).to_ne_bytes());

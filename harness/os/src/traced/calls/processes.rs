@@ -150,7 +150,7 @@ fn wait4(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     match call.perform_as(libc::SYS_wait4, &[pid, status, options | NO_HANG])? {
         0 if options & NO_HANG == 0 => Ok(Blocked::new(Reason::Child, Vec::new()).into()),
         0 => Ok(Next::Done(0)),
-        child => report_usage(call, child as i32, usage).map(|()| Next::Done(child)),
+        child => report_usage(call, child as i32, usage, true).map(|()| Next::Done(child)),
     }
 }
 
@@ -163,15 +163,20 @@ fn waitid(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
     match call.memory.read::<i32>(info + offset_of!(SignalInfo, sender) as u64)? {
         0 if options & NO_HANG == 0 => Ok(Blocked::new(Reason::Child, Vec::new()).into()),
         0 => Ok(Next::Done(0)),
-        child => report_usage(call, child, usage).map(|()| Next::Done(0)),
+        child => {
+            report_usage(call, child, usage, options & libc::WNOWAIT as u64 == 0).map(|()| Next::Done(0))
+        }
     }
 }
 
-/// The time of a child that has ended passes to the parent that first waits for it.
-fn report_usage(call: &mut Call<'_>, child: i32, usage: u64) -> Result<(), Errno> {
+/// The time of a child that has ended passes to the parent that reaps it.
+fn report_usage(call: &mut Call<'_>, child: i32, usage: u64, reaps: bool) -> Result<(), Errno> {
     let machine = call.machine;
-    let calls = call.take_calls_of_ended(machine, child);
-    call.own_process().calls_of_children += calls;
+    let calls = call.calls_of_ended(machine).get(&child).copied().unwrap_or(0);
+    if reaps {
+        call.calls_of_ended(machine).remove(&child);
+        call.own_process().calls_of_children += calls;
+    }
     write_usage(call.memory, usage, time_of_calls(calls))
 }
 

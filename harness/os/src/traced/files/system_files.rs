@@ -84,7 +84,7 @@ pub(super) fn in_proc(call: &mut Call<'_>, parts: &mut Parts, path: &Path) -> Op
     if is_of_process && path.parent()?.ends_with("net") {
         return match path.file_name()?.to_str()? {
             "dev" => Some(ProcFile::Text(devices())),
-            "if_inet6" | "route" | "ipv6_route" => Some(ProcFile::Real),
+            "arp" | "if_inet6" | "route" | "ipv6_route" => Some(ProcFile::Real),
             name => socket_tables::named(call, parts, name).map(ProcFile::Text),
         };
     }

@@ -10,13 +10,20 @@ use object::read::elf::ElfFile64;
 use object::{Object as _, ObjectSection as _, ObjectSegment as _, ObjectSymbol as _};
 
 use super::Tracee;
-use super::mappings::{Mapping, mappings};
 
 /// A mapped program or library.
 struct Image {
     name: String,
     addresses: Range<u64>,
     bytes: Vec<u8>,
+}
+
+struct Mapping {
+    addresses: Range<u64>,
+    /// Within its file.
+    offset: u64,
+    /// As the program sees it. It is empty for plain memory.
+    path: String,
 }
 
 /// The innermost functions. Where a file has no symbol, a frame has only the address that `addr2line` takes.
@@ -99,6 +106,24 @@ impl Image {
             None => format!("{own:#x} of {}", self.name),
         })
     }
+}
+
+/// In the order of their addresses: see proc_pid_maps(5). A thread that is gone has none.
+fn mappings(tracee: Tracee) -> Vec<Mapping> {
+    let text = fs::read(format!("/proc/{}/maps", tracee.0)).unwrap_or_default();
+    let parse = |line: &str| {
+        let [addresses, _access, offset, _device, _inode, path] = *Vec::from_iter(line.splitn(6, ' ')) else {
+            return None;
+        };
+        let number = |text| u64::from_str_radix(text, 16).ok();
+        let (start, end) = addresses.split_once('-')?;
+        Some(Mapping {
+            addresses: number(start)?..number(end)?,
+            offset: number(offset)?,
+            path: path.trim_start().to_owned(),
+        })
+    };
+    String::from_utf8_lossy(&text).lines().filter_map(parse).collect()
 }
 
 /// A program has no list of frames to hide, so it gets more of them than a linked service.

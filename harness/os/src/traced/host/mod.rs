@@ -6,7 +6,6 @@
 //! | `ptrace` | stops, inspects and resumes a thread |
 //! | `memory` | reads and writes the memory of a program, and checks its pointers |
 //! | `status` | what `/proc` says about a thread |
-//! | `mappings` | what a program has mapped |
 //! | `frames` | the functions that a thread is in |
 //! | `signal_set` | signals, as Linux stores them |
 //! | `puppet` | a process whose calls the tracer dictates |
@@ -22,7 +21,6 @@ mod filter;
 mod frames;
 mod image;
 mod launcher;
-mod mappings;
 mod memory;
 mod own_trap;
 mod page;
@@ -38,7 +36,6 @@ pub(crate) use self::filter::{Filter, Only};
 pub(crate) use self::frames::frames_of;
 pub(crate) use self::image::{ARCH_SET_CPUID, prepare_image};
 pub(crate) use self::launcher::{Launcher, try_tracing};
-pub(crate) use self::mappings::written_pages;
 pub(crate) use self::memory::{Buffer, Memory, Plain, bytes_of};
 pub(crate) use self::own_trap::{CPUID, OwnTrap, RDTSC, RDTSCP};
 pub(crate) use self::page::{CLOCKS, PAGE_BYTES, SYSCALL_ADDRESS, SharedPage};

@@ -123,7 +123,7 @@ const ABSENT: [(c_int, c_int); 5] = [
 ];
 
 /// The options that the model does not follow, and that the report need not name.
-const UNREMARKABLE: [(c_int, c_int); 15] = [
+const UNREMARKABLE: [(c_int, c_int); 14] = [
     // `datagram_headers` answers these.
     (IPPROTO_IP, libc::IP_PKTINFO),
     (IPPROTO_IP, libc::IP_RECVTOS),
@@ -138,7 +138,6 @@ const UNREMARKABLE: [(c_int, c_int); 15] = [
     (SOL_SOCKET, libc::SO_PRIORITY),
     (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT),
     (IPPROTO_TCP, libc::TCP_CORK),
-    (IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
     (IPPROTO_TCP, libc::TCP_FASTOPEN),
     (IPPROTO_TCP, libc::TCP_FASTOPEN_CONNECT),
     (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT),

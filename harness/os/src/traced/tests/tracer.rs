@@ -105,6 +105,15 @@ fn what_is_not_modelled_is_a_named_limit_and_no_exit() {
 }
 
 #[test]
+fn no_round_of_a_loop_with_an_end_is_skipped() {
+    let guest = Guest::build();
+    let mut rig = Rig::new(1);
+    let (_, child) = guest.start(&mut rig, "bounded");
+    assert!(rig.finish(child).status.success());
+    assert_eq!(rig.now(), Duration::ZERO);
+}
+
+#[test]
 fn a_wait_that_branches_on_its_count_is_a_limit_long_before_a_computation_is() {
     let guest = Guest::build();
     let mut rig = Rig::new(1);

@@ -169,10 +169,7 @@ impl Tracer {
         // Linux has undone its operations on semaphores, and has signalled its parent and perhaps its children.
         kernel.wake(Key::SystemV);
         if let Some(parent) = parent {
-            kernel
-                .machines
-                .entry(machine)
-                .and_modify(|it| _ = it.calls_of_ended.insert(pid, calls + calls_of_children));
+            kernel.calls_of_ended(machine).insert(pid, calls + calls_of_children);
             kernel.has_signalled(parent, None, libc::SIGCHLD);
         }
         kernel.find_death_signals(machine);

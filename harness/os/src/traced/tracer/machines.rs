@@ -93,9 +93,8 @@ impl Kernel {
         self.machines[&machine].starts_ns.get(&tid).copied().unwrap_or(0)
     }
 
-    /// Zero for a process that has only stopped.
-    pub(crate) fn take_calls_of_ended(&mut self, machine: MachineId, pid: i32) -> u64 {
-        self.machines.get_mut(&machine).and_then(|it| it.calls_of_ended.remove(&pid)).unwrap_or(0)
+    pub(crate) fn calls_of_ended(&mut self, machine: MachineId) -> &mut BTreeMap<i32, u64> {
+        &mut self.machines.get_mut(&machine).expect("a machine outlives its processes").calls_of_ended
     }
 
     pub(crate) fn memory_kib(&self, machine: MachineId) -> u64 {

@@ -6,20 +6,24 @@
 //! - **All rounds are equal**, as in Go's runtime. The thread is left at the least state of a round.
 //! - **The rounds only count**, and no branch depends on a count. The counts are moved to a fixed round. A breakpoint then stops the
 //!   thread in each further round, which counts as a yield.
-//! - **The rounds count, and branch on that.** Such a loop might end by itself, so it cannot be stopped in a way that repeats. It is
-//!   a limit if it goes on for a second.
+//! - **The rounds do more with a count.** Such a loop might end by itself, so it cannot be stopped in a way that repeats. It is a
+//!   limit if it polls for a second.
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `stepping` | steps a thread, and finds its rounds |
-//! | `counts` | learns what a round changes, and moves a thread to another round |
+//! | `instruction` | what an instruction reads and writes |
+//! | `stepping` | steps a thread, and finds its loop |
+//! | `rounds` | compares rounds, and moves a thread to a later round |
+//! | `flow` | proves that the counts of a loop decide nothing |
 
-mod counts;
+mod flow;
+mod instruction;
+mod rounds;
 mod stepping;
 
 use std::time::Duration;
 
-use self::counts::{Counts, Snapshot};
+use self::rounds::Round;
 pub(super) use self::stepping::Loop;
 use self::stepping::{Cut, Look, Stepper};
 use super::Kernel;
@@ -34,17 +38,6 @@ pub(super) enum Halt {
     Spin,
     /// It has made another round of a loop that counts.
     Round,
-}
-
-/// What the looks have shown since the thread's last stop.
-#[derive(Default)]
-struct Looks {
-    count: u32,
-    /// The processor time at which the next look is due.
-    due: Duration,
-    counts: Option<Counts>,
-    /// A loop that has lasted long, and the thread's state in it.
-    lasting: Option<(Loop, Snapshot)>,
 }
 
 impl Kernel {
@@ -73,20 +66,18 @@ impl Kernel {
         let tracee = thread.tracee;
         // A thread that has spun may well go on with that, so it is stepped at once.
         let mut due_steps = thread.polling.spin_steps.take();
-        let mut looks = Looks { due: FIRST_LOOK_AFTER, ..Looks::default() };
+        let mut looks = 0;
+        let mut last_round = None;
         let mut patience = Patience::default();
 
         loop {
             if let Some(steps) = due_steps.take() {
-                match self.look(id, steps, &mut looks, patience.computed) {
+                match self.look(id, steps, &mut last_round, patience.computed) {
                     Ok(Some(halt)) => return halt,
                     Ok(None) | Err(Cut::Left) => {}
                     Err(Cut::Stopped(stop)) => return Halt::Stop(stop),
                 }
-                looks.count += 1;
-                // Looks get rarer faster than they get longer, so a long computation loses little to them.
-                let usual = FIRST_LOOK_AFTER * 3_u32.pow(looks.count);
-                looks.due = if looks.counts.is_some() { patience.computed + FIRST_LOOK_AFTER } else { usual };
+                looks += 1;
             }
 
             tracee.resume(signal.take());
@@ -95,13 +86,14 @@ impl Kernel {
                 if let Some(stop) = self.await_stop(id, &mut patience) {
                     break stop;
                 }
-                if !is_asked && patience.computed >= looks.due {
+                // Looks get rarer faster than they get longer, so a long computation loses little to them.
+                if !is_asked && patience.computed >= FIRST_LOOK_AFTER * 3_u32.pow(looks) {
                     tracee.interrupt();
                     is_asked = true;
                 }
             };
             match stop {
-                Stop::Trap => due_steps = is_asked.then(|| (FIRST_STEPS << looks.count).min(STEPS_MAX)),
+                Stop::Trap => due_steps = is_asked.then(|| (FIRST_STEPS << looks).min(STEPS_MAX)),
                 // The request may still be pending, and could interrupt the call. So the thread makes the call anew.
                 Stop::Call if is_asked => {
                     let registers = tracee.registers();
@@ -126,21 +118,12 @@ impl Kernel {
         &mut self,
         id: ThreadId,
         steps: usize,
-        looks: &mut Looks,
+        last_round: &mut Option<Round>,
         computed: Duration,
     ) -> Result<Option<Halt>, Cut> {
         let thread = self.thread_mut(id);
         let stepper = Stepper::new(thread.tracee, &thread.loops)?;
-
-        if let Some(counts) = looks.counts.take()
-            && counts.move_to_fixed_round(&stepper)?
-        {
-            drop(stepper);
-            thread.loops.push(counts.of);
-            thread.tracee.set_breakpoints(thread.loops.iter().map(|it| it.head.instruction));
-            return Ok(Some(Halt::Spin));
-        }
-
+        let earlier = last_round.take();
         let seen = match stepper.look(steps)? {
             Look::Spins => {
                 thread.polling.spin_steps = Some(steps);
@@ -149,22 +132,21 @@ impl Kernel {
             Look::Computes => return Ok(None),
             Look::Loops(seen) => seen,
         };
-        if let Some((earlier, snapshot)) = looks.lasting.take()
-            && earlier == seen
-            && computed >= WAITING_MAX
-            && snapshot.has_only_counted(&stepper, seen)?
-        {
-            drop(stepper);
-            self.give_up_loop(id, "a thread that waits in a loop without a system call, and branches on the count of its rounds".to_owned());
-            return Ok(Some(Halt::Stop(Stop::Exiting)));
+
+        let round = Round::step(&stepper, seen)?;
+        if thread.loops.len() < BREAKPOINTS && round.skip_to_fixed_round(&stepper)? {
+            thread.loops.push(seen);
+            thread.tracee.set_breakpoints(thread.loops.iter().map(|it| it.head.instruction));
+            return Ok(Some(Halt::Spin));
         }
 
-        if thread.loops.len() < BREAKPOINTS {
-            looks.counts = Counts::learn(&stepper, seen)?;
+        let has_others = self.thread_count(self.thread(id).process) > 1;
+        if has_others && computed >= WAITING_MAX && earlier.is_some_and(|it| it.has_polled_until(&round)) {
+            let what = "a thread that waits in a loop without a system call, and branches on the count of its rounds";
+            self.give_up_loop(id, what.to_owned());
+            return Ok(Some(Halt::Stop(Stop::Exiting)));
         }
-        if computed >= WAITING_MAX / 3 {
-            looks.lasting = Some((seen, Snapshot::take(&stepper, seen)?));
-        }
+        *last_round = Some(round);
         Ok(None)
     }
 
@@ -191,7 +173,7 @@ const FIRST_LOOK_AFTER: Duration = Duration::from_millis(15);
 /// A step takes some tens of microseconds. Each further look takes twice as many steps.
 const FIRST_STEPS: usize = 256;
 const STEPS_MAX: usize = 8192;
-/// In processor time. No useful loop does nothing but count for so long.
+/// In processor time. No useful loop does nothing but count and poll for so long.
 const WAITING_MAX: Duration = Duration::from_secs(1);
 /// A change of place costs a stop for each step.
 const ROUNDS_PER_CHANGE: u64 = 16;

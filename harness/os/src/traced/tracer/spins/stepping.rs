@@ -2,7 +2,10 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use crate::traced::host::{NO_CALL, Registers, SYSCALL, Stop, Tracee};
+use iced_x86::Mnemonic;
+
+use super::instruction::{Access, Instruction};
+use crate::traced::host::{NO_CALL, Registers, Stop, Tracee};
 use crate::traced::{Buffer, SignalSet, bytes_of};
 
 /// A thread that is being stepped. Dropping it gives the thread its mask of signals back.
@@ -43,13 +46,6 @@ pub(super) struct Place {
     pub(super) instruction: u64,
 }
 
-/// A thread just before one of its steps.
-pub(super) struct Step {
-    pub(super) registers: Registers,
-    /// Whether the instruction depends on the flags.
-    pub(super) is_conditional: bool,
-}
-
 impl Stepper {
     pub(super) fn new(tracee: Tracee, loops: &[Loop]) -> Result<Self, Cut> {
         // The thread has just left a call that passes the filter, and Linux may restart that.
@@ -68,13 +64,14 @@ impl Stepper {
         let mut least = None;
         // A spin that is found at the last step gets time for one more round.
         while states.len() < if least.is_some() { 2 * steps_max } else { steps_max } {
-            let state = self.state();
+            let next = Instruction::next_of(self.tracee);
+            let state = self.state(&next);
             if least == Some(state) {
                 return Ok(Look::Spins);
             }
             states.push(state);
             least = least.or_else(|| last_round(&states)?.iter().min().copied());
-            places.push(Place::of(&self.step()?.registers));
+            places.push(Place::of(&self.run(next)?.registers));
         }
         Ok(Loop::of(&places).map_or(Look::Computes, Look::Loops))
     }
@@ -90,23 +87,20 @@ impl Stepper {
     }
 
     /// Runs one instruction.
-    pub(super) fn step(&self) -> Result<Step, Cut> {
-        let registers = self.tracee.registers();
-        let code = Buffer { address: registers.rip, length: CODE_BYTES as u64 };
-        let code = self.tracee.memory().gather(&[code], 0, CODE_BYTES).unwrap_or_default();
+    pub(super) fn step(&self) -> Result<Instruction, Cut> {
+        self.run(Instruction::next_of(self.tracee))
+    }
+
+    fn run(&self, next: Instruction) -> Result<Instruction, Cut> {
         // A call would not be stepped, and a breakpoint would be taken for the end of a step.
-        if code.starts_with(&SYSCALL)
-            || code.starts_with(&[INT3])
-            || self.breakpoints.contains(&registers.rip)
-        {
+        let is_special = matches!(next.decoded.mnemonic(), Mnemonic::Syscall | Mnemonic::Int3);
+        if is_special || self.breakpoints.contains(&next.registers.rip) {
             return Err(Cut::Left);
         }
 
         loop {
             match self.tracee.step() {
-                Stop::Signal(libc::SIGTRAP) => {
-                    return Ok(Step { registers, is_conditional: is_conditional(&code) });
-                }
+                Stop::Signal(libc::SIGTRAP) => return Ok(next),
                 // An earlier request to stop has come first.
                 Stop::Trap => {}
                 stop => return Err(Cut::Stopped(stop)),
@@ -114,14 +108,18 @@ impl Stepper {
         }
     }
 
-    /// A hash of the registers and the top of the stack.
-    fn state(&self) -> u64 {
-        let registers = self.tracee.registers();
+    /// A hash of the registers, the top of the stack, and the memory that the next instruction uses.
+    fn state(&self, next: &Instruction) -> u64 {
+        let registers = next.registers;
         let top = Buffer { address: registers.rsp.wrapping_sub(RED_ZONE_BYTES), length: STACK_BYTES as u64 };
         let mut hasher = DefaultHasher::new();
         hasher.write(bytes_of(&Registers { eflags: registers.eflags & PROGRAM_FLAGS, ..registers }));
         hasher.write(&self.tracee.vector_registers()[VECTOR_VALUES]);
         hasher.write(&self.tracee.memory().gather(&[top], 0, STACK_BYTES).unwrap_or_default());
+        for Access { bytes, .. } in &next.memory {
+            let used = Buffer { address: bytes.start, length: bytes.end - bytes.start };
+            hasher.write(&self.tracee.memory().gather(&[used], 0, STACK_BYTES).unwrap_or_default());
+        }
         hasher.finish()
     }
 }
@@ -151,8 +149,6 @@ impl Place {
 }
 
 /// The round with which the states end, if it has come three times and for at least [`REPEATED_STEPS_MIN`] steps.
-///
-/// A counter in memory may show only in the parity flag, and a pattern of parities can come twice in a row.
 fn last_round(states: &[u64]) -> Option<&[u64]> {
     let repeats = |length: &usize| {
         let Some(start) = states.len().checked_sub(REPEATED_STEPS_MIN.max(3 * length)) else { return false };
@@ -161,20 +157,9 @@ fn last_round(states: &[u64]) -> Option<&[u64]> {
     (1..=states.len() / 3).find(repeats).map(|length| &states[states.len() - length..])
 }
 
-/// Whether code begins with `jcc`, `loop`, `cmovcc` or `setcc`, after the prefixes for the size of its operands.
-fn is_conditional(code: &[u8]) -> bool {
-    match code {
-        [0x66 | 0x40..=0x4f, rest @ ..] => is_conditional(rest),
-        _ => matches!(code, [0x70..=0x7f | 0xe0..=0xe3, ..] | [0x0f, 0x40..=0x4f | 0x80..=0x9f, ..]),
-    }
-}
-
 const REPEATED_STEPS_MIN: usize = 48;
-/// Two prefixes and an opcode.
-const CODE_BYTES: usize = 4;
-const INT3: u8 = 0xcc;
 /// Carry, parity, adjust, zero, sign, direction and overflow. Stepping changes other flags.
-pub(super) const PROGRAM_FLAGS: u64 = 0xcd5;
+const PROGRAM_FLAGS: u64 = 0xcd5;
 /// Where `fxsave` stores the values of the registers.
 pub(super) const VECTOR_VALUES: std::ops::Range<usize> = 32..416;
 /// A function may keep variables so far below the stack pointer.

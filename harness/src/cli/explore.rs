@@ -173,19 +173,12 @@ impl Explore {
 
     /// Checks that the requested files can be written, before anything runs.
     fn check_outputs(&self) -> Result<(), Failure> {
-        if self
-            .junit
-            .as_deref()
-            .is_some_and(|path| path == Path::new("-") || Some(path) == self.json.as_deref())
-        {
-            return Err(Failure::usage("--junit needs a file of its own"));
-        }
+        Failure::unless_fit_for_junit(self.junit.as_deref(), self.json.as_deref())?;
         if let Some(path) = self.json.as_deref().filter(|_| !self.prints_json()) {
             Failure::unless_writable(path)?;
             FORMAT.check_not_later(path).map_err(|error| Failure::new(exit::BAD_FILE, error))?;
         }
-        let in_report = self.report.as_ref().map(|root| root.join(folder::MANIFEST));
-        self.junit.iter().chain(&in_report).try_for_each(|path| Failure::unless_writable(path))
+        self.report.iter().try_for_each(|root| Failure::unless_writable(&root.join(folder::MANIFEST)))
     }
 
     fn options(&self, terminal: &Terminal<'_>) -> Result<RunOptions, Failure> {

@@ -20,6 +20,7 @@ use super::terminal::{Failure, Terminal};
 use super::{orphans, stdout};
 use crate::report::folder;
 use crate::report::json::{document, ending};
+use crate::report::junit;
 use crate::report::terminal::Reporter;
 use crate::run::{self, Job, Progress, RunOptions, RunReport, run_all};
 use crate::world::{DockerOptions, URL_NOT_NAMED, runs_programs};
@@ -76,6 +77,9 @@ pub struct Run {
     /// Write the results as JSON; `-` is the standard output.
     #[arg(long, value_name = "FILE", help_heading = "Reports")]
     json: Option<PathBuf>,
+    /// Write the results as JUnit tests.
+    #[arg(long, value_name = "FILE", help_heading = "Reports")]
+    junit: Option<PathBuf>,
     /// Write the folders of runs that do not pass here [default: results/runs of the project, or its target/regatta].
     #[arg(long, value_name = "FOLDER", help_heading = "Reports")]
     report: Option<PathBuf>,
@@ -113,6 +117,7 @@ impl Run {
             Failure::unless_writable(path)?;
             FORMAT.check_not_later(path).map_err(|error| Failure::new(exit::BAD_FILE, error))?;
         }
+        Failure::unless_fit_for_junit(self.junit.as_deref(), self.json.as_deref())?;
         if let Some(root) = &self.report {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;
         }
@@ -205,8 +210,12 @@ impl Run {
         if reports.len() < jobs.len() {
             codes.push(exit::INTERRUPTED);
         }
+        let as_tests = self.junit.iter().try_for_each(|path| {
+            files::write(path, junit::of_runs(&reports, &deselected, &wrong))
+                .map_err(|error| Failure::write(path, error))
+        });
         let document = document(&reports, deselected, wrong);
-        if let Err(Failure { code, message }) = self.keep(&document, terminal) {
+        if let Err(Failure { code, message }) = self.keep(&document, terminal).and(as_tests) {
             writeln!(terminal.err, "{message}");
             codes.push(code);
         }

@@ -73,6 +73,17 @@ pub(super) struct Failure {
 }
 
 impl Failure {
+    /// Checks the file of `--junit`, before anything runs.
+    pub(super) fn unless_fit_for_junit(junit: Option<&Path>, json: Option<&Path>) -> Result<(), Self> {
+        match junit {
+            Some(path) if path == Path::new("-") || junit == json => {
+                Err(Self::usage("--junit needs a file of its own"))
+            }
+            Some(path) => Self::unless_writable(path),
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn new(code: u8, error: impl Display) -> Self {
         Self { code, message: format!("error: {error}") }
     }

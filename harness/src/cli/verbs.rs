@@ -32,7 +32,7 @@ enum AnyVerb {
 #[derive(Debug, Subcommand)]
 #[expect(missing_docs, reason = "the arguments of each verb document it, also for the command line")]
 pub enum Verb {
-    Run(run::Run),
+    Run(Box<run::Run>),
     Check(check::Check),
     Replay(replay::Replay),
     Shrink(shrink::Shrink),

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use regatta_scenario::model::{FaultKind, Sides, Target};
 use regatta_text::{name_text, plural};
 
 use crate::run::{Artifacts, FaultRecord};
@@ -39,7 +40,16 @@ pub(super) fn points(counts: &BTreeMap<String, u64>) -> Vec<String> {
 
 fn line(FaultRecord { fault, started, ended, nodes, .. }: &FaultRecord) -> String {
     let end = ended.map_or_else(|| "the end".to_owned(), |ended| format!("{:.3} s", ended.as_secs_f64()));
-    let on = if nodes.is_empty() { "" } else { " on " };
-    let what = fault.to_inline_table();
-    name_text(format!("from {:.3} s to {end}: {what}{on}{}", started.as_secs_f64(), nodes.join(", ")))
+    let place = match &fault.kind {
+        FaultKind::Partition { sides: Sides::Named(sides), .. } => {
+            format!(
+                " with the sides {}",
+                Vec::from_iter(sides.iter().map(|side| side.join(", "))).join(" | ")
+            )
+        }
+        FaultKind::Isolate(Target::Nodes(nodes)) => format!(" on {}", nodes.join(", ")),
+        _ if nodes.is_empty() => String::new(),
+        _ => format!(" on {}", nodes.join(", ")),
+    };
+    name_text(format!("from {:.3} s to {end}: {}{place}", started.as_secs_f64(), fault.to_inline_table()))
 }

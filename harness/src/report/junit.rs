@@ -1,14 +1,17 @@
-//! An exploration as JUnit tests, for build servers that show them.
+//! Runs and explorations as JUnit tests, for build servers that show them.
 //!
-//! Each source is a test, which fails with its findings. Each situation is one too, and is skipped if it was never reached.
+//! Each run is a test. In an exploration, each source is a test, which fails with its findings. Each situation is one too, and is skipped if it was never reached.
 //! So is each check that was not fully judged, and each scenario that was left out.
 
 use std::collections::BTreeMap;
 
-use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Exploration, Source};
+use regatta_scenario::document::{Deselected, Outcome, WrongFile};
 use regatta_text::xml::escaped;
 use regatta_text::{name_text, plural};
+
+use super::terminal::Reporter;
+use crate::run::RunReport;
 
 /// A test, and the element that says why it did not pass.
 struct Case {
@@ -23,13 +26,52 @@ struct Problem {
     details: String,
 }
 
-/// The document as JUnit XML.
+/// The runs of one command as JUnit XML.
+pub(crate) fn of_runs(reports: &[RunReport], deselected: &[Deselected], wrong: &[WrongFile]) -> String {
+    let runs = reports.iter().map(|report| {
+        let problem = (report.outcome != Outcome::Pass).then(|| Problem {
+            element: if report.outcome == Outcome::Fail { "failure" } else { "error" },
+            message: report.failure().map_or(report.outcome.name(), |finding| &finding.what).to_owned(),
+            details: Reporter::text(report),
+        });
+        Case {
+            name: format!("{} in {}, seed {}", report.scenario.full_title(), report.world, report.seed),
+            problem,
+        }
+    });
+    let cases = Vec::from_iter(runs.chain(not_run(deselected, wrong)));
+    whole(
+        "regatta run",
+        reports.iter().map(|report| report.duration.as_secs_f64()).sum(),
+        &suite("run", &cases),
+    )
+}
+
+/// An exploration as JUnit XML.
 pub(crate) fn junit(exploration: &Exploration) -> String {
     let sources = exploration
         .sources
         .iter()
         .map(|source| Case { name: source.name.clone(), problem: problem(source, exploration) });
-    let wrong = exploration.wrong.iter().map(|wrong| Case {
+    let situations = exploration.situations.iter().map(|(name, runs)| Case {
+        name: name.clone(),
+        problem: (*runs == 0).then(|| skipped("never reached")),
+    });
+
+    let suites =
+        suite(
+            "explore",
+            &sources.chain(not_run(&exploration.deselected, &exploration.wrong)).collect::<Vec<_>>(),
+        ) + &suite("checks", &exploration.sources.iter().flat_map(unjudged_checks).collect::<Vec<_>>())
+            + &suite("set aside", &exploration.sources.iter().flat_map(set_aside).collect::<Vec<_>>())
+            + &suite("situations", &situations.collect::<Vec<_>>());
+    let seconds = exploration.duration_ms as f64 / 1000.0;
+    let name = format!("regatta explore --seeds {}..{}", exploration.first_seed, exploration.end_seed);
+    whole(&name, seconds, &suites)
+}
+
+fn not_run(deselected: &[Deselected], wrong: &[WrongFile]) -> impl Iterator<Item = Case> {
+    let wrong = wrong.iter().map(|wrong| Case {
         name: wrong.file.clone(),
         problem: Some(Problem {
             element: "error",
@@ -37,21 +79,12 @@ pub(crate) fn junit(exploration: &Exploration) -> String {
             details: wrong.mistakes.clone(),
         }),
     });
-    let situations = exploration.situations.iter().map(|(name, runs)| Case {
-        name: name.clone(),
-        problem: (*runs == 0).then(|| skipped("never reached")),
-    });
-    let deselected = exploration
-        .deselected
-        .iter()
-        .map(|left| Case { name: left.name.clone(), problem: Some(skipped(&left.reason)) });
+    wrong.chain(
+        deselected.iter().map(|left| Case { name: left.name.clone(), problem: Some(skipped(&left.reason)) }),
+    )
+}
 
-    let suites = suite("explore", &sources.chain(wrong).chain(deselected).collect::<Vec<_>>())
-        + &suite("checks", &exploration.sources.iter().flat_map(unjudged_checks).collect::<Vec<_>>())
-        + &suite("set aside", &exploration.sources.iter().flat_map(set_aside).collect::<Vec<_>>())
-        + &suite("situations", &situations.collect::<Vec<_>>());
-    let seconds = exploration.duration_ms as f64 / 1000.0;
-    let name = format!("regatta explore --seeds {}..{}", exploration.first_seed, exploration.end_seed);
+fn whole(name: &str, seconds: f64, suites: &str) -> String {
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{name}\" time=\"{seconds}\">\n{suites}</testsuites>\n"
     )

@@ -333,3 +333,42 @@ fn a_program_has_an_address_outside_the_loopback_range_as_in_a_namespace() {
     let program = format!("{IDLE}\nsetup = ['cp', '/etc/hosts', 'seen']");
     regatta(&project(&format!("step = [{step}]"), &program), RUN, PASS, &["1 passed"]);
 }
+
+#[test]
+fn a_node_may_have_the_name_of_its_program() {
+    let folder = Folder::new();
+    let process = format!("process = [{{ on = 'sleep', {IDLE} }}]");
+    folder.write(
+        "it.toml",
+        format!("about = 'x'\nnode = [{{ name = 'sleep' }}]\n{process}\nstep = [{{ sleep = '1s' }}]"),
+    );
+    regatta(&folder, RUN, PASS, &[]);
+}
+
+#[test]
+fn a_failure_names_the_sides_of_a_partition_also_in_junit() {
+    let folder = Folder::new();
+    let keys = "step = [{ fault = { partition = 'one' } }, { await = 'nodes.size() == 0', within = '1s' }]";
+    let process = format!("process = [{{ on = 'n', {IDLE} }}]");
+    folder.write("it.toml", format!("about = 'x'\nnode = [{{ name = 'n', count = 2 }}]\n{process}\n{keys}"));
+    let text = regatta(&folder, &format!("{RUN} --junit it.xml"), FAIL, &[]);
+    assert!(text.contains("the sides n1 | n2") || text.contains("the sides n2 | n1"), "{text}");
+
+    let tests = fs::read_to_string(folder.path().join("it.xml")).unwrap();
+    assert!(
+        tests.contains("<testcase name=\"it in sim, seed 1\"") && tests.contains("<failure message=\"step"),
+        "{tests}"
+    );
+}
+
+#[test]
+fn the_end_of_a_go_program_is_explained_by_its_fatal_line_and_not_by_its_stack() {
+    let frames = "goroutine 1 [running]:\nglog.Fatalf(...)\n\tglog.go:1200\nmain.load(0x0, {0x1, 0x2})\n\tmain.go:12 +0x5\n";
+    let output = format!(
+        "I0101 00:00:00.5 main.go:9] no error\nF0101 00:00:01.0 main.go:12] the index is gone\n{frames}{frames}"
+    );
+    let program =
+        format!("command = ['sh', '-c', 'sleep 1; cat output >&2; exit 255']\nfiles.output = '''{output}'''");
+    let folder = project("step = [{ sleep = '2s' }]", &program);
+    regatta(&folder, RUN, FAIL, &["the index is gone"]);
+}

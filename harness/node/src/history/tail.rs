@@ -111,14 +111,34 @@ fn first_error(lines: &[&str]) -> Option<usize> {
 fn gravity(line: &str) -> Option<usize> {
     let line = line_time(line).map_or(line, |(_, text)| text);
     let (from, rank) = keyword(line)?;
-    let is_stack_frame = line.starts_with("  ") || line.starts_with('\t') || line.contains("+0x");
+    let is_stack_frame =
+        line.starts_with("  ") || line.starts_with('\t') || line.contains("+0x") || is_frame_of_go(line);
     let mut words = line[..from].split(|char: char| !char.is_alphabetic());
     let is_mild = words.any(|word| MILD_LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)));
+    let is_mild = is_mild || matches!(level_letter(line), Some(b'I' | b'W'));
     (!is_stack_frame && !is_mild).then_some(rank)
+}
+
+/// glog and klog begin a line with the first letter of its level, and the month and the day.
+fn level_letter(line: &str) -> Option<u8> {
+    let [letter, date @ .., b' '] = line.as_bytes().first_chunk::<6>()? else { return None };
+    date.iter().all(u8::is_ascii_digit).then_some(*letter)
+}
+
+/// Go prints a function without indentation, and with its arguments in hexadecimal.
+fn is_frame_of_go(line: &str) -> bool {
+    line.strip_suffix(')').and_then(|call| call.rsplit_once('(')).is_some_and(|(function, arguments)| {
+        !function.contains([' ', ':'])
+            && arguments.chars().all(|it| it.is_ascii_hexdigit() || "x, {}.?_".contains(it))
+    })
 }
 
 /// The byte offset and the rank of the first keyword in a line.
 fn keyword(line: &str) -> Option<(usize, usize)> {
-    let lowercase = line.to_ascii_lowercase();
+    let lowercase = match level_letter(line) {
+        Some(b'F') => "fatal".to_owned(),
+        Some(b'E') => "error".to_owned(),
+        _ => line.to_ascii_lowercase(),
+    };
     KEYWORDS.iter().enumerate().filter_map(|(rank, word)| Some((lowercase.find(word)?, rank))).min()
 }

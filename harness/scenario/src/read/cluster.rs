@@ -204,7 +204,8 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     f.ranges("vary", &behaviour);
     let program = (is_program || f.describing).then(|| Arc::new(program(f, args.as_ref())));
     let base = label.as_deref().or(global.as_deref()).or(name.as_deref());
-    let base = base.or(program_name(f.table)).unwrap_or(&behaviour);
+    let of_program = program_name(f.table).filter(|_| base.is_none());
+    let base = base.or(of_program).unwrap_or(&behaviour);
     let nth = |name: &Option<String>, index| name.as_ref().map(|name| numbered(name, count, index));
     let one = |Instance { label, node, index }| Process {
         label,
@@ -217,7 +218,7 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
         args: args.clone(),
         program: program.clone(),
     };
-    f.context.names.instances(&on, base, count).into_iter().map(one).collect()
+    f.context.names.instances(&on, base, of_program.is_some(), count).into_iter().map(one).collect()
 }
 
 /// A process has either a behaviour or a command.

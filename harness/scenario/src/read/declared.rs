@@ -118,7 +118,7 @@ impl Names {
         let count = table.integer("count").map(|count| count.min(PROCESS_COUNT_MAX));
         let on: Vec<&str> = table.texts("on").collect();
         self.others_of(table);
-        for Instance { label, node, index } in self.instances(&on, label, count) {
+        for Instance { label, node, index } in self.instances(&on, label, key == "command", count) {
             if self.nodes.contains_key(&label) {
                 let clash =
                     Problem::new(table.place(key), format!("the label `{label}` is also the name of a node"));
@@ -160,15 +160,22 @@ impl Names {
     }
 
     /// The processes of a `[[process]]` table: `count` of them on each of the nodes `on`. Their labels name the node,
-    /// unless `on` is a single one.
-    pub(super) fn instances(&self, on: &[impl AsRef<str>], label: &str, count: Option<u64>) -> Vec<Instance> {
+    /// unless `on` is a single one. The name of a program, which the file has not chosen as a label, also gives way to a node.
+    pub(super) fn instances(
+        &self,
+        on: &[impl AsRef<str>],
+        label: &str,
+        is_of_program: bool,
+        count: Option<u64>,
+    ) -> Vec<Instance> {
         let alone =
             matches!(on, [one] if self.nodes.get(one.as_ref()).is_some_and(|nodes| nodes == &[one.as_ref()]));
         let mut instances = Vec::new();
         for node in on.iter().filter_map(|name| self.nodes.get(name.as_ref())).flatten() {
             for index in 0..count.unwrap_or(1) {
                 let label = numbered(label, count, index);
-                let label = if alone { label } else { format!("{label}@{node}") };
+                let is_taken = is_of_program && self.nodes.contains_key(&label);
+                let label = if alone && !is_taken { label } else { format!("{label}@{node}") };
                 instances.push(Instance { label, node: node.clone(), index });
             }
         }

@@ -85,7 +85,7 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
     let mut options = RunOptions {
         omits_packets: order.omits_packets,
         slow_runs: Some(SlowRuns::new(move |reached| {
-            _ = write_line(&for_progress, &Reply::Reached(reached))
+            _ = write_line(&for_progress, &Reply::Reached(reached));
         })),
         seed: order.seed,
         accept: order.accept,

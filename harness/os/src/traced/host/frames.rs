@@ -65,10 +65,13 @@ impl Image {
         let path =
             &mappings.iter().find(|it| it.addresses.contains(&address) && it.path.starts_with('/'))?.path;
         let own = || mappings.iter().filter(|it| it.path == *path);
+        let file = format!("/proc/{}/root{path}", tracee.0);
+        // A program can map one page of a huge file, or put a pipe in its place.
+        fs::metadata(&file).ok().filter(|it| it.is_file() && it.len() <= IMAGE_BYTES_MAX)?;
         Some(Self {
             name: Path::new(path).file_name()?.to_string_lossy().into_owned(),
             addresses: own().find(|it| it.offset == 0)?.addresses.start..own().next_back()?.addresses.end,
-            bytes: fs::read(format!("/proc/{}/root{path}", tracee.0)).ok()?,
+            bytes: fs::read(file).ok()?,
         })
     }
 
@@ -81,7 +84,7 @@ impl Image {
 
     fn module(&self) -> Option<Module<Vec<u8>>> {
         let (file, base_svma) = self.parse()?;
-        let place = |name| file.section_by_name(name).map(|it| it.address()..it.address() + it.size());
+        let place = |name| file.section_by_name(name).and_then(|it| span(it.address(), it.size()));
         let data = |name| file.section_by_name(name)?.data().ok().map(<[u8]>::to_vec);
         let sections = ExplicitModuleSectionInfo {
             base_svma,
@@ -98,14 +101,19 @@ impl Image {
 
     fn describe(&self, address: u64) -> Option<String> {
         let (file, base) = self.parse()?;
-        let own = address - self.addresses.start + base;
+        let own = base.checked_add(address - self.addresses.start)?;
         let mut symbols = file.symbols().chain(file.dynamic_symbols());
-        let symbol = symbols.find(|it| (it.address()..it.address() + it.size()).contains(&own));
+        let symbol = symbols.find(|it| span(it.address(), it.size()).is_some_and(|it| it.contains(&own)));
         Some(match symbol.and_then(|it| it.name().ok()) {
             Some(function) => format!("{function} of {}", self.name),
             None => format!("{own:#x} of {}", self.name),
         })
     }
+}
+
+/// The program has made the file, so its numbers can be any.
+fn span(start: u64, size: u64) -> Option<Range<u64>> {
+    Some(start..start.checked_add(size)?)
 }
 
 /// In the order of their addresses: see proc_pid_maps(5). A thread that is gone has none.
@@ -128,3 +136,5 @@ fn mappings(tracee: Tracee) -> Vec<Mapping> {
 
 /// A program has no list of frames to hide, so it gets more of them than a linked service.
 const FRAMES_MAX: usize = 10;
+/// Above the size of a large server with its debug information.
+const IMAGE_BYTES_MAX: u64 = 1 << 30;

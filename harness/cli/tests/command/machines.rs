@@ -163,3 +163,52 @@ while True:
 "#;
     passes(&format!("{TWO_NODES}{program}{}", shell("n", "ls && test $(ls | wc -l) = 4")));
 }
+
+#[test]
+fn a_program_finds_only_the_name_and_the_interfaces_of_its_node() {
+    let scenario = r#"
+node = [{ name = "n" }]
+[[step]]
+run = { on = "n", contains = "named n here", command = ["python3", "-c", """
+import os, socket
+assert [name for _, name in socket.if_nameindex()] == ["lo", "eth0"], socket.if_nameindex()
+assert sorted(os.listdir("/sys/class/net")) == ["eth0", "lo"], os.listdir("/sys/class/net")
+print("named", open("/etc/hostname").read().strip(), "here")
+"""] }
+"#;
+    passes_in_both_worlds(scenario);
+}
+
+#[test]
+fn a_program_reaches_a_name_server_on_another_node() {
+    let scenario = r#"
+node = [{ name = "dns" }, { name = "n" }]
+[[process]]
+on = "dns"
+command = ["python3", "-c", """
+from socket import *
+it = socket(AF_INET, SOCK_DGRAM)
+it.bind(("", 53))
+while True: it.sendto(b"the answer", it.recvfrom(99)[1])
+"""]
+[[step]]
+run = { on = "n", retry = true, contains = "the answer", command = ["python3", "-c", """
+from socket import *
+it = socket(AF_INET, SOCK_DGRAM)
+it.settimeout(1)
+it.sendto(b"a question", ("dns", 53))
+print(it.recv(99))
+"""] }
+"#;
+    passes_in_both_worlds(scenario);
+}
+
+#[track_caller]
+fn passes_in_both_worlds(scenario: &str) {
+    let folder = Folder::new();
+    folder.write("it.toml", format!("about = 'x'\nworlds = ['sim', 'namespace']\n{scenario}"));
+    for world in ["sim", "namespace"] {
+        let ended = folder.regatta(["run", "it.toml", "--world", world]);
+        assert!(ended.code == Some(0) && ended.text.contains("1 passed"), "{world}: {}", ended.text);
+    }
+}

@@ -1,6 +1,6 @@
 //! Gives a machine its interface `eth0`, in `namespace` and in `sim`: one end of a veth pair.
 //!
-//! The other end lies in a network of its own, so the machine does not see it. The messages are those of rtnetlink(7). There are
+//! The other end lies in another network, so the machine does not see it. The messages are those of rtnetlink(7). There are
 //! few kinds of them, which is less code than calling a library for netlink.
 
 use std::io;
@@ -166,7 +166,8 @@ fn without_ipv6(index: i32) -> Vec<u8> {
 
 /// An `ifinfomsg` that sets these flags.
 fn link(index: i32, flags: libc::c_int) -> Vec<u8> {
-    let (family_and_type, changed) = (0, flags);
+    let family_and_type = 0;
+    let changed = flags;
     [family_and_type, index, flags, changed].map(i32::to_ne_bytes).concat()
 }
 

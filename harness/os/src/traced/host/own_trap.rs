@@ -163,7 +163,8 @@ mod tests {
         let trap = OwnTrap::start(false).unwrap();
         // SAFETY: each x86-64 has the instruction.
         let ticks = || unsafe { std::arch::x86_64::_rdtsc() };
-        let (first, begun) = (ticks(), Instant::now());
+        let first = ticks();
+        let begun = Instant::now();
 
         trap.renew();
         assert!(begun.elapsed() > Duration::ZERO && counter::is_trapped());

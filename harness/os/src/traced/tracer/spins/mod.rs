@@ -41,7 +41,7 @@ pub(super) enum Halt {
 }
 
 impl Kernel {
-    /// Resumes a thread until it stops for a reason of its own, or waits.
+    /// Resumes a thread until it stops by itself, or waits.
     pub(super) fn run_to_stop(&mut self, id: ThreadId, signal: Option<i32>) -> Halt {
         let thread = self.thread(id);
         if thread.polling.spin_steps.is_none() {

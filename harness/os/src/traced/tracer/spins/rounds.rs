@@ -34,7 +34,7 @@ impl Round {
         Ok(Self { of, instructions, written: Vec::from_iter(written), values, vectors })
     }
 
-    /// If the loop only counts, it has no end of its own, and the state of any round can be computed. This then moves the thread
+    /// If the loop only counts, it never ends by itself, and the state of any round can be computed. This then moves the thread
     /// to the round in which a counter reaches the next multiple of [`FIXED_ROUND`]. Returns whether it has done so.
     pub(super) fn skip_to_fixed_round(&self, stepper: &Stepper) -> Result<bool, Cut> {
         let second = Self::step(stepper, self.of)?;

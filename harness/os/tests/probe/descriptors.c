@@ -101,7 +101,7 @@ static void pipes_between_processes(void) {
     // A blocking write is complete, and repeats no byte.
     int ends[2], status;
     pipe(ends);
-    if (fork() == 0) {
+    if (fork_or_exit() == 0) {
         for (size_t at = 0; at < sizeof bytes; at++) bytes[at] = at % 101;
         _exit(write(ends[1], bytes, sizeof bytes) != sizeof bytes);
     }
@@ -116,7 +116,7 @@ static void pipes_between_processes(void) {
 
     // An exec closes the pipe, while the process lives on.
     pipe2(ends, O_CLOEXEC);
-    int child = fork();
+    int child = fork_or_exit();
     if (child == 0) _exit(execl("/bin/sleep", "sleep", "1000", NULL));
     close(ends[1]);
     SHOW(read(ends[0], bytes, 1));
@@ -129,7 +129,7 @@ static void pipes_between_processes(void) {
     mkfifo("fifo", 0600);
     SHOW(open("fifo", O_WRONLY | O_NONBLOCK));
     for (int writer_is_late = 0; writer_is_late < 2; writer_is_late++) {
-        if (fork() == 0) {
+        if (fork_or_exit() == 0) {
             usleep(writer_is_late ? 5000 : 0);
             _exit(write(open("fifo", O_WRONLY), "abc", 3));
         }
@@ -309,7 +309,8 @@ static void signals_and_notices(void) {
     watch(poller, EPOLL_CTL_ADD, signals, EPOLLIN | EPOLLET);
     for (int round = 0; round < 2; round++) {
         SHOW(ready(signals));
-        if (fork() == 0) _exit(usleep(5000) ?: kill(getppid(), SIGUSR1));
+        pid_t parent = getpid();
+        if (fork_or_exit() == 0) _exit(usleep(5000) ?: kill(parent, SIGUSR1));
         SHOW(next_event(poller, -1));
         SHOW(read(signals, &info, sizeof info) > 0 ? info.ssi_signo : 0);
         wait(NULL);
@@ -326,7 +327,7 @@ static void signals_and_notices(void) {
 
     int notices = inotify_init1(0);
     SHOW(inotify_add_watch(notices, ".", IN_CREATE));
-    if (fork() == 0) _exit(usleep(5000) ?: mkdir("noticed", 0700));
+    if (fork_or_exit() == 0) _exit(usleep(5000) ?: mkdir("noticed", 0700));
     SHOW(read(notices, bytes, 100));
     SHOW(inotify_rm_watch(notices, 1));
     wait(NULL);

@@ -259,7 +259,7 @@ static void locking(void) {
     int ends[2];
     SHOW(pipe(ends));
     fflush(stdout);
-    pid_t child = fork();
+    pid_t child = fork_or_exit();
     int file = open("file", O_RDWR);
     if (child == 0) {
         flock(file, LOCK_EX);

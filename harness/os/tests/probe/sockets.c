@@ -333,7 +333,7 @@ static void unix_addresses(void) {
     SHOW(listen(listener, 0));
 
     // The second connection has to wait for room in the backlog.
-    int child = fork();
+    int child = fork_or_exit();
     if (child == 0) _exit(connect(client, AT(address)) ?: connect(socket(AF_UNIX, SOCK_STREAM, 0), AT(address)));
     usleep(5000);
     for (int round = 0; round < 2; round++) {
@@ -352,7 +352,7 @@ static void unix_addresses(void) {
     socklen_t length = sizeof address;
     SHOW(bind(receiver, (struct sockaddr *)&address, sizeof(sa_family_t)));
     SHOW(getsockname(receiver, (struct sockaddr *)&address, &length) ?: (int)length);
-    if (fork() == 0) {
+    if (fork_or_exit() == 0) {
         int sender = socket(AF_UNIX, SOCK_DGRAM, 0);
         for (int round = 0; round < 30; round++) sendto(sender, "ab", 2, 0, (struct sockaddr *)&address, length);
         _exit(0);

@@ -140,6 +140,7 @@ impl ChildProcess {
             }
             // A process that closes its stdout is about to exit.
             let status = process.wait().unwrap_or_default();
+            this.enclosure.note_exit();
             if !status.success() && status.signal() != Some(libc::SIGKILL) {
                 // Its last lines say why. A program that it has started may keep the pipe open.
                 let _read = reading.recv_timeout(LOG_WITHIN);

@@ -76,6 +76,9 @@ pub trait Enclosure: Send + Sync {
     /// Ends everything in it without waiting. Returns whether there was something to end.
     fn abandon(&self) -> bool;
 
+    /// Its program has just been reaped, so Linux may give that id to another process.
+    fn note_exit(&self) {}
+
     /// Whether it is a container, which sees no file of the harness.
     fn is_container(&self) -> bool {
         false

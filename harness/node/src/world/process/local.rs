@@ -11,7 +11,7 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta_os::NodeIndex;
 use regatta_os::platform;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 
 use super::launcher::{Enclosure, Launched, Launcher};
 use super::protocol::NODE_VARIABLE;
@@ -62,7 +62,7 @@ impl LocalLauncher {
         self.starts.lock().push(start.clone());
 
         Ok(Launched {
-            enclosure: Arc::new(ProcessGroup { id: Pid::from_child(&process), start }),
+            enclosure: Arc::new(ProcessGroup { id: Mutex::new(Some(Pid::from_child(&process))), start }),
             process,
             identity: identity.to_owned(),
             data,
@@ -105,18 +105,23 @@ impl Launcher for LocalLauncher {
 
 /// The process group that a node's program leads.
 struct ProcessGroup {
-    id: Pid,
+    /// `None` once it is empty, because another group may get the same id.
+    id: Mutex<Option<Pid>>,
     start: Arc<Mutex<Start>>,
 }
 
 impl Enclosure for ProcessGroup {
     fn signal(&self, signal: Signal) -> Boxed<()> {
         self.start.lock().keep_time();
-        let _exited = kill_process_group(self.id, signal);
+        let _exited = self.id.lock().map(|id| kill_process_group(id, signal));
         Box::pin(ready(()))
     }
 
     fn abandon(&self) -> bool {
-        kill_process_group(self.id, Signal::KILL).is_ok()
+        self.id.lock().is_some_and(|id| kill_process_group(id, Signal::KILL).is_ok())
+    }
+
+    fn note_exit(&self) {
+        self.id.lock().take_if(|id| test_kill_process_group(*id).is_err());
     }
 }

@@ -126,6 +126,8 @@ pub use suite::suite;
 /// What the command `regatta` and Regatta's own tests need. This module is internal, and any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use regatta_node::image::{Image, ImageError, Images};
+
     pub use crate::cli::{EXIT_CODES, Explore, Terminal, Verb, main, suite};
     pub use crate::shrink::shrink;
     pub use crate::world::DockerOptions;

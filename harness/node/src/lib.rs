@@ -6,12 +6,15 @@
 //! a step or for a run belongs in `regatta-harness`, which is built without.
 
 pub mod behaviour;
+mod cache;
 pub mod disk;
 pub mod fault;
 pub mod history;
 pub mod http;
+pub mod image;
 pub mod instrument;
 pub mod load;
 pub mod observe;
 mod program;
+mod signals;
 pub mod world;

@@ -7,11 +7,12 @@
 //! | the front end for linked services | [`linked`] | defines functions of the C library again, and turns their calls into calls of the models |
 //! | the front end for programs | [`traced`] | traces unmodified programs, and does the same with their system calls |
 //! | the models | [`sockets`], [`threads`], [`files`] | decide what each call does |
-//! | the real machine | [`platform`], [`allocation`], [`mounts`], `interface` | processes, memory and signals of the program itself, and the folders and networks of nodes |
+//! | the real machine | [`platform`], [`allocation`], [`mounts`], [`container`], `interface` | processes, memory and signals of the program itself, and the folders and networks of nodes |
 //!
 //! No model uses a front end, so both drive the same models.
 
 pub mod allocation;
+pub mod container;
 #[cfg_attr(
     not(traces_programs),
     expect(dead_code, unused_imports, reason = "only both front ends together call all of it")

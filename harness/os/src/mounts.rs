@@ -16,6 +16,17 @@ pub const RUN: &str = "/run";
 /// The same, in memory.
 pub const SHARED_MEMORY: &str = "/dev/shm";
 
+/// The devices of the host that a node with a root of its own gets.
+pub(crate) const DEVICES: [&str; 6] =
+    ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
+/// The links beside them, with their targets.
+pub(crate) const DEVICE_LINKS: [(&str, &str); 4] = [
+    ("/dev/fd", "/proc/self/fd"),
+    ("/dev/stdin", "/proc/self/fd/0"),
+    ("/dev/stdout", "/proc/self/fd/1"),
+    ("/dev/stderr", "/proc/self/fd/2"),
+];
+
 /// The usual mode of `/tmp`, which some programs check.
 const STICKY_FOR_ALL: u32 = 0o1777;
 const ONLY_THE_OWNER: u32 = 0o700;

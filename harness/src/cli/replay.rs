@@ -1,9 +1,11 @@
 //! `regatta replay`: runs again what did not pass, with the same choices.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use regatta_node::image::NodeImages;
 use regatta_scenario::World;
 use regatta_scenario::document::revision;
 use regatta_text::name_text;
@@ -131,6 +133,15 @@ impl Replay {
             _ => format!("no digest: in `{world}` no two runs are the same"),
         };
         writeln!(terminal.out, "{digest}");
+        let digests = report.artifacts.as_ref().map(|artifacts| &artifacts.dependencies);
+        for name in
+            BTreeSet::from_iter(job.scenario.images().map(|(.., it)| NodeImages::in_message(&it.name)))
+        {
+            let is_other = |then: &&String| digests.and_then(|all| all.get(&name)) != Some(then);
+            if let Some(then) = manifest.dependencies.get(&name).filter(is_other) {
+                writeln!(terminal.err, "note: in the stored run, {name} was {}", name_text(then));
+            }
+        }
         if !changed.is_empty() {
             let (named, rest) = changed.split_at(changed.len().min(NAMED_MAX));
             let more = if rest.is_empty() { String::new() } else { format!(", and {} more", rest.len()) };

@@ -25,9 +25,15 @@ use crate::run::{RunOptions, RunReport, body_checks, panic_text};
 const AS_WRITTEN_EVERY: u64 = 8;
 /// A program has no fault points, and its set-up runs only once, so that must not meet a partition.
 const NOT_FOR_PROGRAMS: [FaultFamily; 2] = [FaultFamily::FaultPoints, FaultFamily::StartCut];
-/// `all` includes these faults only if the file allows or defines them.
-const OPTIONAL: [FaultFamily; 4] =
-    [FaultFamily::PowerCut, FaultFamily::DiskFull, FaultFamily::SyncError, FaultFamily::Command];
+/// `all` includes these faults only if the file allows or defines them, or has a program.
+const OPTIONAL: [FaultFamily; 6] = [
+    FaultFamily::PowerCut,
+    FaultFamily::DiskFull,
+    FaultFamily::SyncError,
+    FaultFamily::Command,
+    FaultFamily::Stop,
+    FaultFamily::KillProcess,
+];
 
 /// Where runs come from.
 pub(crate) struct Source {
@@ -72,6 +78,9 @@ impl Source {
         let is_asked_for = |family: &FaultFamily| families.contains(family);
         let wants_all = is_asked_for(&FaultFamily::All);
         let has_commands = FaultFamily::Command.is_among(families) && !scenario.command_faults.is_empty();
+        let has_server = scenario.programs().any(|(_, program)| program.is_server());
+        let of_programs =
+            FaultFamily::OF_PROGRAMS.into_iter().filter(|it| has_server && wants_all && !is_asked_for(it));
         let mut families = FaultFamily::expand(families, if has_disks { &scenario.disk_faults } else { &[] });
         if scenario.programs().next().is_some() {
             let has_real_clock = scenario.searched_in() != World::Sim;
@@ -79,6 +88,7 @@ impl Source {
                 |family| NOT_FOR_PROGRAMS.contains(&family) || family == FaultFamily::Clock && has_real_clock;
             families.retain(|family| is_asked_for(family) || !misses(*family));
         }
+        families.extend(of_programs);
         families.extend(has_commands.then_some(FaultFamily::Command));
         let may_cut = has_disks
             && wants_all

@@ -5,6 +5,7 @@ use std::path::Path;
 use regatta_scenario::document::finding::Subject;
 use regatta_text::shell::quoted;
 
+use super::moment;
 use crate::run::RunReport;
 
 /// The command that runs the same again.
@@ -24,6 +25,12 @@ pub(crate) fn run_with(report: &RunReport, twice: bool) -> String {
         format!(" --previous {}", previous.commit().map_or_else(|| quoted(previous.program()), quoted))
     });
     format!("{command} run {file}{long} --world {world}{docker}{previous}{factor}{choice}{twice}")
+}
+
+/// The command that stops a simulation just before its failure.
+pub(super) fn look(report: &RunReport) -> Option<String> {
+    let at = moment::before_failure(&report.findings, report.artifacts.as_deref()?)?;
+    Some(format!("{} --break-at {:.3}s", run_with(report, false), at.as_secs_f64()))
 }
 
 /// The command that reduces a failure.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use regatta_scenario::document::finding::Kind;
 use regatta_scenario::document::{Finding, Outcome};
 
+use crate::run::Artifacts;
+
 /// The time of the first failure. `None` if it has no time, as with a check of the whole history.
 ///
 /// The report rounds times. Whatever seems to the reader to have the time of the failure still belongs to it.
@@ -12,6 +14,16 @@ pub(super) fn of_failure(findings: &[Finding]) -> Option<Duration> {
     let first = findings.iter().find(|finding| finding.outcome == Outcome::Fail)?;
     let step_s = if matches!(first.kind, Kind::Condition { .. }) { 0.01 } else { 0.001 };
     Duration::try_from_secs_f64(((first.at_s? / step_s).round() + 1.0) * step_s).ok()
+}
+
+/// The last whole millisecond before a failure. A check at the end has no time in its finding.
+pub(super) fn before_failure(findings: &[Finding], artifacts: &Artifacts) -> Option<Duration> {
+    let first = findings.iter().find(|finding| finding.outcome == Outcome::Fail)?;
+    let at = first.at_s.and_then(|at_s| Duration::try_from_secs_f64(at_s).ok());
+    let at = at.or(artifacts.audit_failed).unwrap_or(artifacts.ended);
+    // The report rounds times, and a stop first does everything of its millisecond.
+    let margin_ms = if matches!(first.kind, Kind::Condition { .. }) { 6 } else { 2 };
+    (at.as_millis() as u64).checked_sub(margin_ms).map(Duration::from_millis)
 }
 
 #[cfg(test)]

@@ -201,6 +201,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
         if *outcome == Outcome::Fail && report.world == World::Sim {
             self.labelled("smaller with", &commands::shrink(report));
+            commands::look(report).inspect(|command| self.labelled("look inside with", command));
         }
         self.faults(report);
         if let Some(views) = report.artifacts.as_deref().and_then(tables::differing_names) {

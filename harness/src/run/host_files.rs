@@ -13,7 +13,7 @@ use super::verdict::RunReport;
 pub(super) fn explain(report: &mut RunReport) {
     let in_namespaces = report.world == World::Namespace;
     let has_own_files = in_namespaces || report.world == World::Sim && report.scenario.has_commands();
-    if !has_own_files || report.findings.is_empty() {
+    if !has_own_files || report.findings.is_empty() || report.scenario.has_only_images() {
         return;
     }
 

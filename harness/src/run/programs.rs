@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use regatta_node::image::NodeImages;
 use regatta_node::world::{Pulse, SetUps, Sim};
-use regatta_scenario::Scenario;
 use regatta_scenario::document::finding::{Limit, Subject};
 use regatta_scenario::model::Load;
+use regatta_scenario::{Scenario, World};
 
 use super::limits;
 use super::play::STANDSTILL_MIN;
@@ -71,6 +72,29 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
         artifacts.checksums_of_calls = checksums;
         artifacts.files.insert(CALLS.to_owned(), calls);
         artifacts.dependencies = programs.dependencies();
+    }
+}
+
+/// Names all variables that a file with commands needs, and that are not set.
+pub(super) fn missing_variables(scenario: &Scenario) -> Option<String> {
+    let names = scenario.variables().into_iter().filter(|name| scenario.environment.get(name).is_none());
+    let names = Vec::from_iter(names.map(|name| format!("`{name}`")));
+    (scenario.has_commands() && !names.is_empty()).then(|| {
+        format!(
+            "the file needs {}, which neither the environment nor a file of `env_from` sets",
+            names.join(", ")
+        )
+    })
+}
+
+/// Records the digests of a run's images, in any world.
+pub(super) fn explain_images(images: &NodeImages, report: &mut RunReport) {
+    report.add_notes(images.notes());
+    if report.world == World::Namespace && !report.findings.is_empty() {
+        report.add_notes(images.note_on_users());
+    }
+    if let Some(artifacts) = &mut report.result.artifacts {
+        artifacts.dependencies.extend(images.digests());
     }
 }
 

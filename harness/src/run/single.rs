@@ -8,9 +8,10 @@ use regatta::{Clock, SystemClock};
 use regatta_node::behaviour::SharedState;
 use regatta_node::fault::capture::Capture;
 use regatta_node::history::{Event, EventKind, Logs, Recorder};
+use regatta_node::image::NodeImages;
 use regatta_node::world::{
-    Backend, CAPTURE_BYTES, InprocBackend, LocalLauncher, ProcessBackend, Programs, Pulse, RunContext,
-    RunSettings, SetUps, Sim, SimBackend, SimClock, SimPrograms, ViewParts,
+    Backend, CAPTURE_BYTES, InprocBackend, LocalLauncher, Prepared, ProcessBackend, Programs, Pulse,
+    RunContext, RunSettings, SetUps, Sim, SimBackend, SimClock, SimPrograms, ViewParts,
 };
 use regatta_os::files::Files;
 use regatta_os::{linked, platform, traced};
@@ -95,6 +96,7 @@ fn play(options: &RunOptions, report: &mut RunReport) {
         missing.push(world::URL_NOT_NAMED.to_owned());
     }
     missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
+    missing.extend(programs::missing_variables(&scenario));
     let reach = world::Reach { scenario: &scenario, world, behaviours: &options.behaviours };
     missing.extend(reach.refusals());
     if missing.is_empty() && world == World::Sim && scenario.has_commands() {
@@ -107,6 +109,11 @@ fn play(options: &RunOptions, report: &mut RunReport) {
         return;
     }
 
+    let images = match NodeImages::of(&scenario, &options.images) {
+        Ok(images) => images,
+        Err(unusable) => return report.add(Outcome::Unsupported, Subject::World, unusable.to_string()),
+    };
+
     let previous = report.previous.as_ref().map(PreviousBuild::program);
     let programs = Programs::new(options.node_program.as_deref(), previous);
     let played = match world {
@@ -117,10 +124,11 @@ fn play(options: &RunOptions, report: &mut RunReport) {
             let launcher = Arc::new(LocalLauncher::new(context.clone()));
             Arc::new(ProcessBackend::new(context, launcher, programs))
         }),
-        World::Namespace => in_namespaces(options, programs, report),
+        World::Namespace => in_namespaces(options, programs, images.clone(), report),
         World::Docker => in_containers(options, programs, report),
     };
     report.add_notes(reach.notes());
+    programs::explain_images(&images, report);
     if let Err(error) = played {
         add_breakdown(report, &error);
     }
@@ -132,9 +140,17 @@ fn add_breakdown(report: &mut RunReport, error: &io::Error) {
 }
 
 #[cfg(target_os = "linux")]
-fn in_namespaces(options: &RunOptions, programs: Programs, report: &mut RunReport) -> io::Result<()> {
-    let launcher =
-        Arc::new(regatta_node::world::NamespaceLauncher::open(report.scenario.clone(), options.seed)?);
+fn in_namespaces(
+    options: &RunOptions,
+    programs: Programs,
+    images: NodeImages,
+    report: &mut RunReport,
+) -> io::Result<()> {
+    let launcher = Arc::new(regatta_node::world::NamespaceLauncher::open(
+        report.scenario.clone(),
+        images,
+        options.seed,
+    )?);
     let played = match launcher.check(programs.of(regatta_scenario::model::Build::Current)) {
         Ok(()) => in_real_time(options, report, |context| {
             launcher.begin(&context);
@@ -150,7 +166,7 @@ fn in_namespaces(options: &RunOptions, programs: Programs, report: &mut RunRepor
 }
 
 #[cfg(not(target_os = "linux"))]
-fn in_namespaces(_: &RunOptions, _: Programs, _: &mut RunReport) -> io::Result<()> {
+fn in_namespaces(_: &RunOptions, _: Programs, _: NodeImages, _: &mut RunReport) -> io::Result<()> {
     unreachable!("such a run is unsupported")
 }
 
@@ -256,6 +272,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             has_no_foreign_code: options.behaviours.is_of_command && !options.behaviours.is_of_suite,
             ..traced::Settings::default()
         };
+        let images = NodeImages::of(&report.scenario, &options.images).map_err(io::Error::other)?;
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
@@ -263,8 +280,8 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             let RunContext { scenario, shared, logs, pulse, .. } = &*context;
             // This comes first, because programs must not inherit the filter that follows raw calls.
             if scenario.has_commands() {
-                let set_ups = SetUps::prepare(scenario, pulse)?;
-                SimPrograms::start(&sim, scenario, shared, logs.clone(), pulse.clone(), set_ups, settings)?;
+                let prepared = Prepared { set_ups: SetUps::prepare(scenario, pulse)?, images };
+                SimPrograms::start(&sim, scenario, shared, logs.clone(), pulse.clone(), prepared, settings)?;
             }
             if shared.folders.files().is_some_and(|files| files.are_followed) && !scenario.has_only_commands()
             {
@@ -432,7 +449,14 @@ fn context(
             faults: records || scenario.has_faults(),
             records,
             is_watched: options.live.is_some(),
-            parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
+            parts: if options.breakpoint.is_some() {
+                ViewParts::at_prompt(
+                    scenario,
+                    options.moment.as_ref().and_then(|it| it.condition(scenario)).as_ref(),
+                )
+            } else {
+                ViewParts::of(scenario)
+            },
             poll_every: poll_every(options),
             time_factor: options.time_factor.map_or(1, |factor| factor.get()),
             in_containers: report.world == World::Docker,

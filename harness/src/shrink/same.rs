@@ -42,6 +42,8 @@ pub(super) fn is_universal(finding: &Finding, scenario: &Scenario) -> bool {
             Rule::Always(_) | Rule::Never(_) => expectation.since.is_none(),
             _ => false,
         },
+        // A program may also end because another one is missing.
+        None if finding.subject == Subject::Exit && scenario.programs().count() > 1 => false,
         None => finding.subject.is_always_on() || finding.outcome == Outcome::Internal,
     }
 }

@@ -102,7 +102,9 @@ impl Reach<'_> {
         };
         let (first, why) = nodes.iter().find_map(|node| Some((node, self.obstacle(*kind, node)?)))?;
         let is_total = nodes.iter().all(|node| self.obstacle(*kind, node).is_some());
-        Some(miss(&format!("`{first}`"), why, is_total))
+        // A kill that names no node chooses among those that it can reach.
+        let is_spared = *kind == NodeFault::KillProcess && !matches!(target, Target::Nodes(_));
+        (is_total || !is_spared).then(|| miss(&format!("`{first}`"), why, is_total))
     }
 
     /// What keeps a fault from the code on a node.
@@ -119,12 +121,17 @@ impl Reach<'_> {
                     processes().any(|process| self.behaviours.programs.contains(&process.behaviour));
                 (has_command || has_threads).then_some("a program does not run on the workers of its node")
             }
+            NodeFault::KillProcess => {
+                let has_server = processes().any(|it| it.program.as_ref().is_some_and(|it| it.is_server()));
+                (!has_server).then_some("the node runs no program but clients and jobs")
+            }
             NodeFault::Rebind | NodeFault::Expire | NodeFault::Revoke | NodeFault::Hostile => {
                 (!self.is_member(node)).then_some("the node is not in a Regatta cluster")
             }
             // These act on the whole machine, in each world that has them.
             NodeFault::Pause
             | NodeFault::Crash
+            | NodeFault::Stop
             | NodeFault::Command { .. }
             | NodeFault::PowerCut
             | NodeFault::DiskFull { .. }

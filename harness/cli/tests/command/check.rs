@@ -81,7 +81,7 @@ fn page(name: &str) -> String {
 
 #[test]
 fn the_reference_names_every_key_word_behaviour_and_field() {
-    let others = ["CONDITIONS.md", "CONSISTENCY.md", "LINEARIZABILITY.md", "PROGRAMS.md"];
+    let others = ["CONDITIONS.md", "CONSISTENCY.md", "IMAGES.md", "LINEARIZABILITY.md", "PROGRAMS.md"];
     let text = REFERENCE.map(page).concat() + &others.map(page).concat();
     let variables = ["nodes", "names", "received", "steps", "downs", "faults", "loads"];
     let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));

@@ -212,7 +212,7 @@ fn a_search_may_allow_power_cuts_for_a_service_without_files() {
     let file =
         "about = 'x'\nworlds = ['sim']\ncalm = '1s'\ndisk_faults = ['power-cut']\nnode = [{ name = 'n' }]
         step = [{ sleep = '1s' }]\nprocess = [{ on = 'n', command = ['sleep', '9999'] }]";
-    ends(file, SEARCH, PASS, &["a power cut was only a crash"]);
+    ends(file, &SEARCH.replace("1..8", "1..30"), PASS, &["a power cut was only a crash"]);
 }
 
 #[test]

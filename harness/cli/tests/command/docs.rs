@@ -104,6 +104,7 @@ fn the_code_in_the_guides_is_that_of_their_examples() {
     quotes_its_example("docs/POWER-CUTS.md", "examples/libraries/embedded");
     quotes_its_example("docs/THREADS.md", "examples/threads");
     quotes_its_example("docs/PROGRAMS.md", "examples/programs");
+    quotes_its_example("docs/COMPOSE.md", "examples/compose");
     quotes_its_example("docs/API.md", "examples/programs");
 }
 

@@ -42,9 +42,27 @@ impl Folder {
         command
     }
 
+    /// Runs `regatta` with the words of a line, and returns its text. That must have each of the `wanted` parts.
+    #[track_caller]
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+    pub(crate) fn expect(&self, line: &str, code: u8, wanted: &[&str]) -> String {
+        self.regatta(line.split(' ')).expect(code, wanted)
+    }
+
     /// Runs `regatta` to its end.
     pub(crate) fn regatta(&self, arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> Ended {
         self.command().args(arguments).output().expect("the command starts").into()
+    }
+}
+
+impl Ended {
+    /// Returns its text, which must have each of the `wanted` parts.
+    #[track_caller]
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+    pub(crate) fn expect(self, code: u8, wanted: &[&str]) -> String {
+        assert_eq!(self.code, Some(code.into()), "{}", self.text);
+        assert!(wanted.iter().all(|part| self.text.contains(part)), "{wanted:?} in {}", self.text);
+        self.text
     }
 }
 

@@ -59,6 +59,13 @@ fn a_path_that_the_file_spells_out_is_a_nodes_own_unless_the_key_shares_it() {
 }
 
 #[test]
+fn no_program_can_change_the_settings_of_the_kernel() {
+    // This opens the file, and writes nothing.
+    let line = "test -e /proc/sys/vm/swappiness && ! (true >>/proc/sys/vm/swappiness)";
+    passes(&(TWO_NODES.to_owned() + &once("n1", line)));
+}
+
+#[test]
 fn programs_and_the_paths_of_placeholders_can_be_read_and_not_changed() {
     let (outside, path) = outside(&["tool/bin", "tool/lib", "by variable", "temporary", "unnamed"]);
     let at = |name| outside.path().join(name);

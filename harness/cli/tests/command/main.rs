@@ -27,7 +27,11 @@ mod folder;
 mod forget;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod gate_programs;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod images;
 mod init;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod init_compose;
 mod init_program;
 mod init_versions;
 mod linear;
@@ -41,6 +45,8 @@ mod new;
 mod node;
 mod process;
 mod profiles;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod program_faults;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod programs;
 mod project;
@@ -52,6 +58,8 @@ mod results;
 mod run_steps;
 mod runs;
 mod saved;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod saved_image;
 mod scenario_files;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod secrets;
@@ -66,3 +74,5 @@ mod usage;
 mod users_text;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod web_servers;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
+mod why_it_failed;

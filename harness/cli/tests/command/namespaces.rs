@@ -137,7 +137,6 @@ fn a_program_that_does_not_run_as_it_should_fails_the_run_with_its_last_words() 
         ("command = ['true']\nready = { port = 1 }", &["`true` has ended by itself"]),
         ("command = ['sleep', '99']\nstates.x = { command = ['no-such-tool'] }", &["cannot be probed"]),
         ("command = ['no-such-program']", &["`no-such-program` is not found"]),
-        ("command = ['sleep', '{{env.NO_SUCH_VARIABLE}}']", &["needs the environment variable"]),
         (
             "command = ['sleep', '99']\nsetup = ['sh', '-c', 'echo disk full; false']",
             &["its set-up", "disk full"],

@@ -16,10 +16,11 @@ use rustix::process::Signal;
 
 use super::lines::Lines;
 use super::setup::Setup;
+use crate::image::Defaults;
 
 /// One start of a node, as its commands see it.
 pub(crate) trait Machine: Debug + Send + Sync {
-    /// Starts a command in the node's data folder, as a new process group.
+    /// Starts a command as a new process group: in the node's data folder, or in the working folder of its image.
     fn spawn(&self, command: Command, setup: &Setup) -> io::Result<Spawned>;
 
     /// Like [`spawn`](Self::spawn), for a command whose processor time still counts for the node after its end.
@@ -27,13 +28,14 @@ pub(crate) trait Machine: Debug + Send + Sync {
         self.spawn(command, setup)
     }
 
+    /// What its commands get from the node's image, if it has one.
+    fn image(&self) -> Option<&Defaults>;
+
     /// Where commands find the project.
     fn project(&self) -> io::Result<PathBuf>;
 
     /// Where commands find this path below the root of the data folders.
-    fn seen(&self, path: PathBuf) -> PathBuf {
-        path
-    }
+    fn seen(&self, path: PathBuf) -> PathBuf;
 
     /// Changes the node's data folder, and keeps a power cut from undoing anything that the folder then holds.
     fn change_durably(&self, change: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
@@ -59,6 +61,12 @@ pub(crate) trait Machine: Debug + Send + Sync {
 pub(crate) trait Group: Any + Send + Sync {
     fn signal(&self, signal: Signal);
 
+    /// Signals only the process that the command has started.
+    fn signal_first(&self, signal: Signal);
+
+    /// Kills one of its members or their descendants, which the number chooses. Returns the name of that process.
+    fn kill_one(&self, choice: u64) -> Option<String>;
+
     /// Stops its members and their descendants, or lets them go on.
     fn pause(&self, paused: bool);
 
@@ -83,7 +91,7 @@ pub(crate) trait Group: Any + Send + Sync {
 pub(crate) struct Command {
     /// The program, and then its arguments. Never empty.
     pub(crate) arguments: Vec<OsString>,
-    /// The variables of the file. The machine adds a few.
+    /// The variables of the image and of the file. Without an image, the machine adds a few. Of two with one name, the later one counts.
     pub(crate) env: Vec<(OsString, OsString)>,
     pub(crate) stdout: Stdout,
     pub(crate) stderr: Lines,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::{ClusterNode, ParseIdError, Pid, Server, ServerRef};
-use regatta_scenario::model::{Mailbox, Overflow};
+use regatta_scenario::model::{Mailbox, Overflow, Template};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -38,8 +38,10 @@ pub struct Setup {
     pub(crate) starts_before: u64,
     /// Those of its node, if they are simulated.
     pub(crate) workers: Option<Arc<dyn Workers>>,
-    /// What runs the commands of its node, if that is simulated.
-    pub(crate) simulated_machine: Option<Arc<dyn Machine>>,
+    /// What runs the commands of its node, if that is simulated or has an image.
+    pub(crate) own_machine: Option<Arc<dyn Machine>>,
+    /// The variables of the program that names its node's image. All commands of that node have them, as with `docker exec`.
+    pub(crate) image_env: Arc<[(String, Template)]>,
     /// Those that this start of its node reports.
     pub(crate) states: Arc<States>,
     /// That of this start of its node.
@@ -75,7 +77,8 @@ impl Setup {
             seed,
             starts_before: 0,
             workers: None,
-            simulated_machine: None,
+            own_machine: None,
+            image_env: Arc::default(),
             states: Arc::default(),
             shutdown: Arc::default(),
             shared,

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use regatta::{ClusterNode, ExitReason, Pid, Reference, Runtime};
 use regatta_os::NodeIndex;
 use regatta_scenario::Scenario;
+use regatta_scenario::model::Environment;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -53,6 +54,7 @@ pub struct SharedState {
     /// The first states that nodes have reported as false. Unless they held before, they leave no event.
     pub denied_states: Mutex<BTreeSet<String>>,
     hosts: OnceLock<Vec<Host>>,
+    environment: OnceLock<Environment>,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub exits: Mutex<Exits>,
@@ -86,8 +88,8 @@ impl SharedState {
         Self { recorder, ..Self::default() }
     }
 
-    /// Gives each node its address, before the first one starts.
-    pub(crate) fn set_hosts(&self, scenario: &Scenario, ip: impl Fn(NodeIndex) -> IpAddr) {
+    /// Gives each node its address and its variables, before the first one starts.
+    pub(crate) fn prepare(&self, scenario: &Scenario, ip: impl Fn(NodeIndex) -> IpAddr) {
         let mut hosts: Vec<Host> = Vec::new();
         for (index, node) in scenario.nodes.iter().enumerate() {
             let number =
@@ -95,6 +97,11 @@ impl SharedState {
             hosts.push(Host { name: node.name.clone(), group: node.group.clone(), number, ip: ip(index) });
         }
         self.hosts.get_or_init(|| hosts);
+        self.environment.get_or_init(|| scenario.environment.clone());
+    }
+
+    pub(crate) fn environment(&self) -> &Environment {
+        self.environment.get_or_init(Environment::default)
     }
 
     /// The nodes in the order of the scenario.

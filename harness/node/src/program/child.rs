@@ -1,17 +1,18 @@
 //! A command that runs on its node's machine, in any world.
 
+use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, MaybeDone, maybe_done, ready};
-use regatta_scenario::model::CommandLine;
+use regatta_scenario::model::{CommandLine, Program};
 use regatta_text::name_text;
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use super::template::{fill, fill_variables};
+use super::template::{fill_arguments, fill_variables};
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
 use crate::behaviour::machine::{Command, Exit, Group, Spawned, Stdout};
@@ -29,8 +30,9 @@ pub(super) struct Child {
 }
 
 /// What a command is to its node.
-pub(super) enum Role {
-    Program,
+#[derive(Clone, Copy)]
+pub(super) enum Role<'a> {
+    Program(&'a Program),
     /// A probe, a set-up, or the command of a step, a fault or an expectation.
     Tool,
 }
@@ -39,21 +41,27 @@ impl Child {
     /// # Errors
     /// Why it has not started.
     pub(super) fn start(
-        role: Role,
+        role: Role<'_>,
         line: &CommandLine,
         stdout: Stdout,
         stderr: Lines,
         setup: &Setup,
     ) -> Result<Self, String> {
-        let arguments: Vec<_> = line.arguments.iter().map(|it| fill(it, setup)).collect::<Result<_, _>>()?;
+        let mut arguments = fill_arguments(line, setup)?;
+        if let Role::Program(program) = role {
+            arguments = with_entry_point(arguments, program, setup)?;
+        }
         let name = name_text(arguments.first().ok_or("the command is empty")?);
         let command = Command { arguments, env: fill_variables(line, setup)?, stdout, stderr };
 
         let spawned = match role {
-            Role::Program => setup.machine().spawn_program(command, setup),
+            Role::Program(_) => setup.machine().spawn_program(command, setup),
             Role::Tool => setup.machine().spawn(command, setup),
         };
         let Spawned { group, exit, output } = spawned.map_err(|error| match error.kind() {
+            ErrorKind::NotFound if setup.machine().image().is_some() => {
+                format!("`{name}` is not found in the image, or its interpreter is not")
+            }
             ErrorKind::NotFound if name.contains('/') => {
                 format!(
                     "`{name}` is not found; a path starts at the node's data folder, or at `{{{{project}}}}`"
@@ -101,4 +109,21 @@ impl Drop for Child {
     fn drop(&mut self) {
         self.group.signal(Signal::KILL);
     }
+}
+
+/// The command line that Docker makes of an image and a command. Another entry point also discards the image's command.
+fn with_entry_point(
+    command: Vec<OsString>,
+    program: &Program,
+    setup: &Setup,
+) -> Result<Vec<OsString>, String> {
+    let Some((named, image)) = program.image.as_ref().zip(setup.machine().image()) else {
+        return Ok(command);
+    };
+    let of_image = |words: &[String]| Vec::from_iter(words.iter().map(OsString::from));
+    Ok(match &named.entrypoint {
+        Some(entrypoint) => [fill_arguments(entrypoint, setup)?, command].concat(),
+        None if command.is_empty() => [of_image(&image.entrypoint), of_image(&image.command)].concat(),
+        None => [of_image(&image.entrypoint), command].concat(),
+    })
 }

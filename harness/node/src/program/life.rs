@@ -1,7 +1,6 @@
 //! A program from its start to its end. A process of the node stands for it, so that steps and reports treat it like a service.
 
 use std::future::pending;
-use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -13,16 +12,16 @@ use futures_util::future::{try_join, try_join_all};
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
 use regatta_scenario::document::finding::Ending;
-use regatta_scenario::model::{Program, StopSignal};
-use rustix::process::Signal;
+use regatta_scenario::model::{Program, Readiness};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::child::{Child, Role};
 use super::history::PrintedHistory;
 use super::output::LastLines;
-use super::probe::{Miss, NoAnswer, ask, ask_until, attempt};
+use super::probe::{Attempts, Miss, NoAnswer, ask, ask_until, attempt, sleep_if_any};
 use super::restart::{self, Restarting};
+use super::stop::{Shutdown, group_has_ended};
 use crate::behaviour::machine::{Group, Stdout};
 use crate::behaviour::{Inbox, Setup};
 use crate::history::{SERVICE_FAILED, ServiceFailure};
@@ -35,12 +34,12 @@ const PROBE_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two looks at the states. Each may start a command, which costs more than the idle service.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-const LOOK_FOR_END_EVERY: Duration = Duration::from_millis(10);
+/// A program that ends so soon after a fault has killed one of its processes has ended because of that.
+const ENDS_AFTER_KILL_WITHIN: Duration = Duration::from_secs(10);
+/// The pause before such a program is started again, if it has no `restart`.
+const RESTART_AFTER_KILL: Duration = Duration::from_secs(1);
 /// How long the output is read after the exit. The failure is recorded only then, and a crash of the node must not come first.
 const LAST_LINES_WITHIN: Duration = Duration::from_millis(2);
-const OF_A_CRASH: [i32; 5] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
-/// Shells and the JVM report an end by a signal as this plus its number.
-const SIGNALLED: i32 = 128;
 
 /// How the probes `ready` of a run are asked.
 #[derive(Clone, Copy)]
@@ -62,6 +61,10 @@ pub(super) struct Started {
     pub(super) history: Option<Arc<PrintedHistory>>,
     last_lines: LastLines,
     is_paused: AtomicBool,
+    /// Whether a fault shuts it down.
+    pub(super) is_shutdown_excused: AtomicBool,
+    /// When a fault last killed one of its processes, unless the program has ended since.
+    killed_at: Mutex<Option<Instant>>,
     /// When its probe `ready` last succeeded; `None` if the probe has failed since.
     ready_at: Mutex<Option<Instant>>,
     end: watch::Sender<Option<End>>,
@@ -70,7 +73,7 @@ pub(super) struct Started {
 /// How a program has ended.
 #[derive(Clone)]
 pub(super) enum End {
-    /// It was told to stop, or it is a client that has done its work.
+    /// It was told to stop, or it is a client or a job that has done its work.
     Orderly,
     /// An exit signal has ended the process that stands for it.
     Killed,
@@ -133,8 +136,13 @@ impl Started {
         let history = program.prints_history.then(|| Arc::new(PrintedHistory::new(setup.clone())));
         let stdout =
             history.clone().map_or_else(|| Stdout::Lines(last_lines.logging(&setup)), PrintedHistory::stdout);
-        let child =
-            Child::start(Role::Program, &program.command, stdout, last_lines.logging(&setup), &setup)?;
+        let child = Child::start(
+            Role::Program(&program),
+            &program.command,
+            stdout,
+            last_lines.logging(&setup),
+            &setup,
+        )?;
         let stopping = setup.stopping();
 
         let started = Arc::new(Self {
@@ -147,6 +155,8 @@ impl Started {
             history,
             last_lines,
             is_paused: AtomicBool::new(false),
+            is_shutdown_excused: AtomicBool::new(false),
+            killed_at: Mutex::default(),
             ready_at: Mutex::default(),
             end: watch::Sender::new(None),
         });
@@ -180,12 +190,25 @@ impl Started {
         self.is_paused.load(Relaxed)
     }
 
+    /// Whether it runs, and is a part of the service.
+    pub(super) fn serves(&self) -> bool {
+        self.end.borrow().is_none() && self.program.is_server() && !self.awaits_restart.load(Relaxed)
+    }
+
+    /// Kills the one of its processes that the number chooses. Returns whether it has any.
+    pub(super) fn kill_process(&self, choice: u64) -> bool {
+        let Some(name) = self.group().kill_one(choice) else { return false };
+        *self.killed_at.lock() = Some(Instant::now());
+        LastLines::default().log(&format!("a fault has killed the process `{name}`"), &self.setup);
+        true
+    }
+
     pub(super) fn is_ready(&self) -> bool {
         match *self.end.borrow() {
-            None if self.awaits_restart.load(Relaxed) => false,
+            None if self.awaits_restart.load(Relaxed) || self.program.runs_once => false,
             None => !self.is_paused() && (self.program.ready.is_none() || self.ready_at.lock().is_some()),
             // A node does not need its clients.
-            Some(End::Orderly) => self.program.prints_history,
+            Some(End::Orderly) => self.program.prints_history || self.program.runs_once,
             Some(End::Killed | End::Failed(_)) => false,
         }
     }
@@ -245,8 +268,13 @@ impl Started {
 
         self.last_lines.clear();
         let log = || self.last_lines.logging(&self.setup);
-        let child =
-            Child::start(Role::Program, &self.program.command, Stdout::Lines(log()), log(), &self.setup)?;
+        let child = Child::start(
+            Role::Program(&self.program),
+            &self.program.command,
+            Stdout::Lines(log()),
+            log(),
+            &self.setup,
+        )?;
         *self.group.lock() = child.group.clone();
         self.awaits_restart.store(false, Relaxed);
         self.setup.shared.touch();
@@ -288,8 +316,14 @@ impl Started {
 
     async fn end_by_itself(&self, child: &mut Child) -> Result<Exit, Failure> {
         let status = child.exit().await?;
-        if let Some(restart) = restart::after(status, &self.program) {
-            return Ok(Exit::Restart { status, after: restart.after });
+        if self.program.runs_once && status.success() {
+            return Ok(Exit::Clean);
+        }
+        let is_of_fault =
+            self.killed_at.lock().take().is_some_and(|at| at.elapsed() <= ENDS_AFTER_KILL_WITHIN);
+        let after = restart::after(status, &self.program).map(|restart| restart.after);
+        if let Some(after) = after.or(is_of_fault.then_some(RESTART_AFTER_KILL)) {
+            return Ok(Exit::Restart { status, after });
         }
 
         let name = child.name.clone();
@@ -308,33 +342,9 @@ impl Started {
     }
 
     async fn stop(&self, child: &mut Child) -> Result<Exit, Failure> {
-        let signal = match self.program.stop_signal {
-            StopSignal::Terminate => Signal::TERM,
-            StopSignal::Interrupt => Signal::INT,
-            StopSignal::Quit => Signal::QUIT,
-        };
-        let _adoption = child.group.adopt_orphans();
-        child.group.signal(signal);
+        let shutdown = Shutdown::begin(child, &self.program, &self.setup);
         self.pause(false);
-
-        let listed = Vec::from_iter(self.program.stop_status.iter().copied().map(i32::from));
-        let usual = [0, SIGNALLED + signal.as_raw()];
-        let status = child.exit().await?;
-        let first = judge_shutdown(&child.name, status, if listed.is_empty() { &usual } else { &listed });
-
-        // A shell dies of the signal at once, and leaves the shutdown to the server that it has started without `exec`.
-        let is_wrapper = status.signal() == Some(signal.as_raw());
-        if !is_wrapper {
-            first.clone().map_err(Failure::Ended)?;
-        }
-        let orphans = group_has_ended(&*child.group).await;
-        // A filter in the shell's pipe ends when its reader does.
-        let clean = [&listed[..], &usual, &[SIGNALLED + libc::SIGPIPE]].concat();
-        let mut orphans = orphans.into_iter().filter(|_| is_wrapper);
-        orphans
-            .try_for_each(|status| judge_shutdown(&child.name, status, &clean))
-            .and(first)
-            .map_err(Failure::Ended)?;
+        shutdown.finish(child, self.is_shutdown_excused.load(Relaxed)).await?.map_err(Failure::Ended)?;
         Ok(Exit::Clean)
     }
 
@@ -362,10 +372,13 @@ impl Started {
     }
 
     async fn follow_ready(&self) {
-        let Some((probe, _)) = self.program.ready.as_ref().filter(|_| self.probing.follows_ready) else {
+        let Some(Readiness { probe, every, .. }) =
+            self.program.ready.as_ref().filter(|_| self.probing.follows_ready)
+        else {
             return;
         };
         loop {
+            sleep_if_any(*every).await;
             let asked_at = Instant::now();
             let answer =
                 timeout(PROBE_WITHIN * self.probing.time_factor, ask(probe, None, &self.setup)).await;
@@ -375,7 +388,7 @@ impl Started {
                 // The start asks too, and may have had a later answer.
                 self.ready_at.lock().take_if(|at| *at < asked_at);
             }
-            sleep(LOOK_EVERY).await;
+            sleep_if_any(every.is_none().then_some(LOOK_EVERY)).await;
         }
     }
 
@@ -394,7 +407,12 @@ impl Started {
     /// # Errors
     /// It has failed, or is late.
     pub(super) async fn ready(&self) -> Result<(), String> {
-        let Some((probe, within)) = self.program.ready.as_ref().filter(|_| !self.is_paused()) else {
+        if self.program.runs_once {
+            return if let End::Failed(failure) = self.ended().await { Err(failure) } else { Ok(()) };
+        }
+        let Some(Readiness { probe, within, every }) =
+            self.program.ready.as_ref().filter(|_| !self.is_paused())
+        else {
             return Ok(());
         };
         let patience = PROBE_WITHIN * self.probing.time_factor;
@@ -411,7 +429,7 @@ impl Started {
         let answer = tokio::select! {
             biased;
             end = is_gone => return end,
-            answer = ask_until(probe, None, patience, within, &self.setup) => answer,
+            answer = ask_until(probe, None, Attempts { patience, within, every: *every }, &self.setup) => answer,
         };
         if let Err(why) = answer {
             let label = &self.setup.label;
@@ -427,28 +445,4 @@ impl Started {
         *self.ready_at.lock() = Some(Instant::now());
         Ok(())
     }
-}
-
-/// `clean` has the statuses with which a process may end its shutdown.
-fn judge_shutdown(name: &str, status: ExitStatus, clean: &[i32]) -> Result<(), Ending> {
-    let name = name.to_owned();
-    if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
-        return Err(Ending::CrashInShutdown { name, status: status.to_string() });
-    }
-    let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or_default());
-    if clean.contains(&code) {
-        Ok(())
-    } else {
-        Err(Ending::UnlistedStatus { name, status: status.to_string(), code })
-    }
-}
-
-/// A script may end before the processes that it has started. Returns how those have ended, as far as that is known.
-async fn group_has_ended(group: &dyn Group) -> Vec<ExitStatus> {
-    let mut orphans = group.take_orphans();
-    while group.has_processes() {
-        sleep(LOOK_FOR_END_EVERY).await;
-        orphans.extend(group.take_orphans());
-    }
-    orphans
 }

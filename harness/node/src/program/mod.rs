@@ -7,11 +7,13 @@
 //! | `real` | implements `behaviour::machine` for `namespace`, as `world::sim::programs` does for `sim` |
 //! | `child`, `output` | a command that runs, and its lines |
 //! | `probe` | asks a program whether it is ready, or in a state |
+//! | `typed` | runs a command from the prompt |
 //! | `words` | finds the text of `contains` in an answer |
 //! | `fault` | runs the commands of a fault |
 //! | `history` | records the operations that a client prints |
 //! | `set_up` | writes a program's files, and runs its `setup` |
 //! | `restart` | which ends of a program lead to a restart |
+//! | `stop` | shuts a program down, and judges its status |
 //! | `life` | a program from its start to its end |
 //! | `node` | all programs of the node, as steps and conditions address them |
 
@@ -26,7 +28,9 @@ mod probe;
 mod real;
 mod restart;
 mod set_up;
+mod stop;
 mod template;
+mod typed;
 mod words;
 
 pub use fault::FaultAttempt;
@@ -37,7 +41,9 @@ pub(crate) use node::NodePrograms;
 pub use probe::NoAnswer;
 pub(crate) use probe::run_command;
 #[cfg(target_os = "linux")]
-pub(crate) use real::SpentTime;
-pub(crate) use real::memory_kib;
+pub(crate) use real::{ImageRoot, SpentTime};
+pub(crate) use real::{machine_with_image, memory_kib};
 pub use restart::Restarting;
 pub(crate) use set_up::set_up;
+pub use typed::Typed;
+pub(crate) use typed::run_typed;

@@ -18,9 +18,12 @@ const MEASURE_EVERY: Duration = Duration::from_millis(200);
 
 /// The programs of one start of a node.
 pub(crate) struct NodePrograms {
-    /// How many the file gives to the node.
+    /// How many run at this start of the node.
     count: usize,
-    is_in_cluster: bool,
+    /// Whether the node is ready only if Regatta's runtime is.
+    needs_runtime: bool,
+    /// Whether it is the first start of an image, which has not yet been ready.
+    is_initialising: AtomicBool,
     probing: Probing,
     setup: Setup,
     is_setting_up: AtomicBool,
@@ -32,10 +35,14 @@ pub(crate) struct NodePrograms {
 
 impl NodePrograms {
     pub(crate) fn new(scenario: &Scenario, node: &Node, setup: Setup, probing: Probing) -> Self {
-        let count = scenario.programs().filter(|(process, _)| process.on == node.name).count();
+        let is_due = |program: &Program| !program.runs_once || setup.starts_before == 0;
+        let count = scenario.programs().filter(|(process, it)| process.on == node.name && is_due(it)).count();
+        let has_programs = scenario.programs().any(|(process, _)| process.on == node.name);
+        let is_image_awaited = scenario.images().any(|(on, it, _)| on == node.name && it.is_awaited());
         Self {
             count,
-            is_in_cluster: node.cluster,
+            needs_runtime: node.cluster || !has_programs,
+            is_initialising: AtomicBool::new(is_image_awaited && setup.starts_before == 0),
             probing,
             setup,
             is_setting_up: AtomicBool::new(false),
@@ -78,13 +85,18 @@ impl NodePrograms {
         for started in self.all() {
             started.ready().await?;
         }
-        Ok(())
+        if !self.is_initialising.swap(false, Relaxed) {
+            return Ok(());
+        }
+        // An entry point sets its volumes up at the first start. Like a `setup`, that has happened long before any fault.
+        let synced = self.setup.machine().change_durably(&mut || Ok(()));
+        synced.map_err(|error| format!("the files of its first start cannot be synced: {error}"))
     }
 
     /// Whether the node is ready now. Outside of a cluster, its programs do not wait for Regatta's runtime.
     pub(crate) fn is_node_ready(&self, is_runtime_ready: bool) -> bool {
         let ready = self.started.lock().iter().filter(|(_, started)| started.is_ready()).count();
-        ready == self.count && (is_runtime_ready || self.count > 0 && !self.is_in_cluster)
+        ready == self.count && (is_runtime_ready || !self.needs_runtime)
     }
 
     pub(crate) fn restarts(&self) -> u64 {
@@ -105,6 +117,17 @@ impl NodePrograms {
         if let Some((_, started)) = self.started.lock().iter().find(|(pid, _)| *pid == process) {
             started.pause(paused);
         }
+    }
+
+    /// Kills the process of a server that the number chooses. Returns whether there was one.
+    pub(crate) fn kill_process(&self, choice: u64) -> bool {
+        let servers = Vec::from_iter(self.all().into_iter().filter(|started| started.serves()));
+        let count = servers.len() as u64;
+        choice.checked_rem(count).is_some_and(|index| servers[index as usize].kill_process(choice / count))
+    }
+
+    pub(crate) fn excuse_shutdown(&self) {
+        self.all().iter().for_each(|started| started.is_shutdown_excused.store(true, Relaxed));
     }
 
     /// Stops all of them, until the result is dropped.

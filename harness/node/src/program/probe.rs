@@ -137,33 +137,56 @@ pub(super) async fn attempt(probe: &Probe, transcript: Option<&Path>, setup: &Se
     Err(Miss::denial(last.below(lacks)))
 }
 
-/// Asks until the probe succeeds, each time for at most `patience`, and returns the answer.
+/// The times of [`ask_until`].
+#[derive(Clone, Copy)]
+pub(super) struct Attempts {
+    /// How long one attempt may take.
+    pub(super) patience: Duration,
+    /// How long all may take.
+    pub(super) within: Duration,
+    /// The pause before each, if the file has chosen one.
+    pub(super) every: Option<Duration>,
+}
+
+/// Asks until the probe succeeds, and returns the answer.
 ///
 /// # Errors
 /// Why it had not succeeded after `within`.
 pub(super) async fn ask_until(
     probe: &Probe,
     transcript: Option<&Path>,
-    patience: Duration,
-    within: Duration,
+    Attempts { mut patience, within, every }: Attempts,
     setup: &Setup,
 ) -> Result<Answer, NoAnswer> {
     let mut failure = "no answer".to_owned();
     let begun = Instant::now();
     let succeeds = async {
         loop {
+            sleep_if_any(every).await;
             match timeout(patience, ask(probe, transcript, setup)).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(NoAnswer::Broken(why))) => return Err(NoAnswer::Broken(format!("at once: {why}"))),
                 Ok(Err(NoAnswer::Failed(why))) => failure = why,
-                Err(_) => failure = format!("no answer in {} s", patience.as_secs_f64()),
+                Err(_) => {
+                    failure = format!("no answer in {} s", patience.as_secs_f64());
+                    // The probe may be slow, and not stuck.
+                    patience = patience.saturating_mul(2);
+                }
             }
             let is_command = matches!(probe.kind, ProbeKind::Command(_));
-            sleep(if is_command { growing_pause(begun.elapsed(), within) } else { AGAIN_AFTER }).await;
+            let pause = if is_command { growing_pause(begun.elapsed(), within) } else { AGAIN_AFTER };
+            sleep_if_any(every.is_none().then_some(pause)).await;
         }
     };
     let answer = timeout(within, succeeds).await;
     answer.map_err(|_| NoAnswer::Failed(format!("after {} s: {failure}", within.as_secs_f64())))?
+}
+
+/// Unlike a sleep of no time, an absent one lets no other task run.
+pub(super) async fn sleep_if_any(time: Option<Duration>) {
+    if let Some(time) = time {
+        sleep(time).await;
+    }
 }
 
 /// It shrinks again towards the end, so that what has settled just in time still passes.
@@ -183,7 +206,8 @@ pub(crate) async fn run_command(
 ) -> Result<Answer, NoAnswer> {
     let transcript = CommandFiles::open(&setup.shared).map_err(without_file)?.transcript(of, &setup.node);
     let answer = if run.retry {
-        let answer = ask_until(&run.probe, Some(&transcript), within, within, setup).await;
+        let attempts = Attempts { patience: within, within, every: None };
+        let answer = ask_until(&run.probe, Some(&transcript), attempts, setup).await;
         answer.map_err(|why| why.reworded(|why| format!("it is given up {why}")))?
     } else {
         let late = format!(

@@ -24,7 +24,7 @@ pub(crate) async fn set_up(program: &Program, setup: &Setup) -> Result<(), Strin
     }
 
     for (name, content) in &program.files {
-        let path = setup.data_path().join(name);
+        let path = setup.data_path().join(name.trim_start_matches('/'));
         let content = fill(content, setup)?;
         let written = setup.machine().change_durably(&mut || {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;

@@ -16,9 +16,17 @@ pub(super) fn fill(template: &Template, setup: &Setup) -> Result<OsString, Strin
     fill_for(&setup.node, template, setup)
 }
 
-/// The same for the variables of a command.
+/// The same for the arguments of a command.
+pub(super) fn fill_arguments(line: &CommandLine, setup: &Setup) -> Result<Vec<OsString>, String> {
+    line.arguments.iter().map(|it| fill(it, setup)).collect()
+}
+
+/// The same for its variables, which follow those of the node's image.
 pub(super) fn fill_variables(line: &CommandLine, setup: &Setup) -> Result<Vec<(OsString, OsString)>, String> {
-    line.env.iter().map(|(name, value)| Ok((name.into(), fill(value, setup)?))).collect()
+    let of_image = setup.machine().image().into_iter().flat_map(|image| &image.env);
+    let of_image = of_image.map(|(name, value)| Ok((name.into(), value.into())));
+    let of_file = setup.image_env.iter().chain(line.env.iter());
+    of_image.chain(of_file.map(|(name, value)| Ok((name.into(), fill(value, setup)?)))).collect()
 }
 
 fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, String> {
@@ -52,7 +60,7 @@ fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, 
             }
             Piece::Variable(name) => {
                 let missing = || format!("the file needs the environment variable `{name}`; set it");
-                text.push(std::env::var_os(name).ok_or_else(missing)?);
+                text.push(setup.shared.environment().get(name).ok_or_else(missing)?);
             }
             Piece::List(list) => {
                 for (index, node) in list.of.iter().enumerate() {

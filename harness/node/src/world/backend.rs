@@ -10,6 +10,7 @@ use futures_util::future::{BoxFuture, ready};
 use regatta::{Identity, Pid, Runtime};
 use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
+use regatta_os::threads::Listing;
 use regatta_scenario::model::Build;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -114,7 +115,7 @@ pub trait Backend: Send + Sync {
     fn settle_threads(&self) {}
 
     /// Says what the simulated threads do, and where.
-    fn list_threads(&self) -> String {
+    fn list_threads(&self, _listing: Listing) -> String {
         String::new()
     }
 

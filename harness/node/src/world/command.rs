@@ -30,6 +30,12 @@ pub enum NodeCommand {
     RunExpected { expectation: usize, within: Duration },
     /// Run a command of a fault. Replies a `Result<(), NoAnswer>`.
     RunFault(FaultAttempt),
+    /// Run a command that was typed at the prompt. Replies a [`Typed`](crate::world::Typed).
+    RunTyped { arguments: Vec<String>, within: Duration },
+    /// Kill the process of a program that the number chooses. Replies whether there was one.
+    KillProcess { choice: u64 },
+    /// A fault is about to shut the programs down, so they may end with any status.
+    ExcuseShutdown,
     /// Like [`Rest`](Self::Rest), and wait until the programs that are clients have ended.
     EndClients,
     /// Dial an address.

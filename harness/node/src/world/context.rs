@@ -41,7 +41,9 @@ impl RunContext {
     /// What the processes of one start of a node begin with, but for label and arguments.
     pub(crate) fn setup(&self, index: NodeIndex, starts_before: u64) -> Setup {
         let name = &self.scenario.nodes[index].name;
-        Setup { starts_before, ..Setup::of_node(name, self.settings.seed, self.shared.clone()) }
+        let program = self.scenario.images().find(|(node, ..)| node == name).map(|(_, program, _)| program);
+        let image_env = program.map(|it| it.command.env.clone()).unwrap_or_default();
+        Setup { starts_before, image_env, ..Setup::of_node(name, self.settings.seed, self.shared.clone()) }
     }
 
     /// The observer of `always!`, `sometimes!` and `fault_point!` for a thread that runs nodes.

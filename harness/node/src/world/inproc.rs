@@ -36,7 +36,7 @@ impl InprocBackend {
     /// A backend without nodes.
     pub fn new(context: Arc<RunContext>) -> Self {
         let network = LoopbackNetwork::new();
-        context.shared.set_hosts(&context.scenario, |node| network.address(node).ip());
+        context.shared.prepare(&context.scenario, |node| network.address(node).ip());
         Self { context, network }
     }
 

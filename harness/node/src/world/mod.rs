@@ -40,11 +40,11 @@ pub use process::{
 pub use pulse::Pulse;
 pub use running::Running;
 pub use shared_paths::unseen_path;
-pub use sim::{SetUps, Sim, SimBackend, SimClock, SimPrograms};
+pub use sim::{Prepared, SetUps, Sim, SimBackend, SimClock, SimPrograms};
 pub use tasks::Task;
 pub use udp::CAPTURE_BYTES;
 pub(crate) use view::ProcessView;
 pub use view::{LongCall, NodeView};
 pub use view_parts::{ViewParts, conditions};
 
-pub use crate::program::{CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, STATE_DENIED};
+pub use crate::program::{CommandFiles, CommandOf, FaultAttempt, NoAnswer, Restarting, STATE_DENIED, Typed};

@@ -128,11 +128,10 @@ pub(super) fn listed(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
 
 /// The text that the nodes see in place of the machine's `/etc/hosts`.
 pub(super) fn hosts(scenario: &Scenario, address_of: impl Fn(NodeIndex) -> Ipv4Addr) -> String {
-    let nodes = scenario
-        .nodes
-        .iter()
-        .enumerate()
-        .map(|(index, node)| format!("{} {}\n", address_of(index), node.name));
+    let nodes = scenario.nodes.iter().enumerate().map(|(index, node)| {
+        let names = Vec::from_iter(std::iter::once(&node.name).chain(&node.aliases).map(String::as_str));
+        format!("{} {}\n", address_of(index), names.join(" "))
+    });
     nodes.fold("127.0.0.1 localhost\n::1 localhost\n".to_owned(), |text, line| text + &line)
 }
 

@@ -32,9 +32,13 @@ pub struct ViewParts {
 }
 
 impl ViewParts {
-    /// All parts, for a run that stops at a prompt.
-    pub const ALL: Self =
-        Self { names: true, view: true, processes: true, groups: true, memory: true, readiness: true };
+    /// All parts that a look leaves unchanged, for a run that stops at a prompt, perhaps at a condition. Following `ready` starts
+    /// probes, so the run would no longer be the one that has failed.
+    pub fn at_prompt(scenario: &Scenario, condition: Option<&Condition>) -> Self {
+        let readiness =
+            conditions(scenario).chain(condition).flat_map(Condition::words).any(|it| it == "ready");
+        Self { names: true, view: true, processes: true, groups: true, memory: true, readiness }
+    }
 
     /// What the conditions, snapshots and checkers of a scenario read.
     pub fn of(scenario: &Scenario) -> Self {

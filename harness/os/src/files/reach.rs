@@ -10,7 +10,7 @@ pub(super) struct Reach {
     nodes: BTreeMap<String, Storage>,
     /// The message on the first fault that has missed. Its first line is the same for each seed.
     pub(super) miss: Option<String>,
-    /// On the files in `/tmp` that power cuts have removed.
+    /// On the files that power cuts have removed from `/tmp`, or that a new container lacks.
     pub(super) notes: BTreeSet<String>,
 }
 
@@ -20,6 +20,8 @@ pub(crate) enum Storing<'a> {
     WritesData,
     WritesTemporary(&'a Path),
     SyncsTemporary(&'a Path),
+    /// The path lies in a container, but in none of its volumes.
+    SyncsContainer(&'a Path),
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +34,7 @@ struct Storage {
     /// The first such files in `/tmp`, where many servers keep their data by default.
     written_temporary: Option<PathBuf>,
     synced_temporary: Option<PathBuf>,
+    synced_in_container: Option<PathBuf>,
 }
 
 impl Reach {
@@ -41,6 +44,7 @@ impl Reach {
             Storing::WritesData => it.has_written_data = true,
             Storing::WritesTemporary(path) => _ = it.written_temporary.get_or_insert_with(|| path.into()),
             Storing::SyncsTemporary(path) => _ = it.synced_temporary.get_or_insert_with(|| path.into()),
+            Storing::SyncsContainer(path) => _ = it.synced_in_container.get_or_insert_with(|| path.into()),
         }
     }
 
@@ -86,6 +90,15 @@ impl Reach {
                 self.notes.insert(format!("a power cut has emptied `/tmp` on `{node}`: {}", advice(path)));
             }
             (None, None, _) => {}
+        }
+    }
+
+    pub(super) fn replace_container(&mut self, node: &str) {
+        if let Some(path) = self.nodes.get(node).and_then(|it| it.synced_in_container.as_ref()) {
+            self.notes.insert(format!(
+                "`{node}` has synced `{}`, and has lost it at a restart; if it needs that file, list its folder in `volumes`",
+                name_text(path)
+            ));
         }
     }
 

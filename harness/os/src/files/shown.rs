@@ -55,6 +55,9 @@ pub(crate) struct ShownFile {
     pub(crate) accessed: Option<SystemTime>,
     /// Whether its time comes from a checkout. The first `stat` finds that out.
     pub(crate) is_checked_out: Option<bool>,
+    /// Its owner within a container, as far as a call has set or shown that.
+    pub(crate) user: Option<u32>,
+    pub(crate) group: Option<u32>,
     /// What writes have added to it. A hole takes no room.
     written_bytes: u64,
     is_removed: bool,
@@ -81,6 +84,8 @@ impl Shown {
                 changed: None,
                 accessed: None,
                 is_checked_out: None,
+                user: None,
+                group: None,
                 written_bytes: 0,
                 is_removed: links == 0,
                 is_unsynced: false,

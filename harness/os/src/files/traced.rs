@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, Metadata};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use super::shown::Shown;
 use super::syncs::{Pace, Syncing, Written};
 use super::times::{Effect, Subject};
 use super::writes::Waiting;
+use crate::container::Owner;
 
 /// So many paths that programs have named are remembered. Node.js tries some thousands for a large application.
 const NAMED_MAX: usize = 65_536;
@@ -39,6 +41,8 @@ pub(crate) struct TracedCaller {
     pub(crate) node: String,
     /// Its id on the host.
     pub(crate) thread: i32,
+    /// The owner of what it creates.
+    pub(crate) owner: Owner,
     /// The wall clock of its node.
     pub(crate) now: SystemTime,
     /// Whether the faults know of this call already, because it has waited for one of them.
@@ -150,6 +154,23 @@ impl TracedCaller {
         });
     }
 
+    /// The program gives a file to a user, to a group, or to both.
+    pub(crate) fn changes_owner(
+        &self,
+        file: &Subject,
+        user: Option<u32>,
+        group: Option<u32>,
+    ) -> io::Result<()> {
+        let metadata = unfollowed(|| file.metadata())?;
+        self.files.show(|shown| {
+            let file = shown.file(Inode::of(&metadata), metadata.nlink(), self.now);
+            file.changed = Some(self.now);
+            file.user = user.or(file.user);
+            file.group = group.or(file.group);
+        });
+        Ok(())
+    }
+
     /// The program maps a file so that it shares its changes. Returns whether a model has that file.
     pub(crate) fn maps(&self, file: &Metadata, can_write: bool) -> bool {
         self.files.show(|shown| {
@@ -222,7 +243,10 @@ impl TracedCaller {
             let inode = Inode::of(&metadata);
             if effect == Effect::Creates {
                 shown.forget(inode);
-                shown.file(inode, metadata.nlink(), self.now).accessed = Some(self.now);
+                let file = shown.file(inode, metadata.nlink(), self.now);
+                file.accessed = Some(self.now);
+                file.user = Some(self.owner.user);
+                file.group = Some(self.owner.group);
             }
             shown.change(inode, metadata.nlink(), kept.unwrap_or(self.now), self.now);
             shown.write(inode, written_bytes, metadata.len());
@@ -284,6 +308,11 @@ impl Files {
     /// Whether the power of a node was cut since the last call.
     pub(crate) fn take_power_cut(&self, node: &str) -> bool {
         self.lock().programs.reach.take_power_cut(node)
+    }
+
+    /// A node with an image starts again.
+    pub(crate) fn note_new_container(&self, node: &str) {
+        self.lock().programs.reach.replace_container(node);
     }
 
     /// Spares a test the writing of a folder that is too large.

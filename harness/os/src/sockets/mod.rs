@@ -53,7 +53,7 @@ pub use stack::{Output, SocketId};
 pub(crate) use tcp::LinuxState;
 pub(crate) use udp::is_broadcast;
 
-use crate::threads::Threads;
+use crate::threads::{AwaitedSockets, Threads};
 
 /// The sockets of all nodes of a simulation.
 #[derive(Default)]
@@ -98,6 +98,16 @@ impl Sockets {
                 None
             }
         }
+    }
+
+    /// What a thread that waits for a socket or an `epoll` is waiting for.
+    pub fn awaited(&self) -> AwaitedSockets {
+        let mut peers = Vec::new();
+        for (id, peer) in self.stack.peers() {
+            let pollers = self.pollers.registrations(Source::Socket(id)).map(|it| it.poller.key());
+            peers.extend(pollers.chain([id.key()]).map(|key| (key, peer.clone())));
+        }
+        AwaitedSockets { peers, listeners: self.stack.listeners().map(SocketId::key).collect() }
     }
 
     /// Closes what other threads have closed. `note` gets the name of each socket's host.

@@ -10,11 +10,13 @@
 //! | `preemption` | draws where a thread loses its turn, and how long it starves |
 //! | `turns` | passes the turn between real threads, and to the tracer of programs |
 //! | `listing` | says where the threads wait |
+//! | `awaited` | names the peer or the holder for which a thread waits |
 //! | `limits` | a call that is not modelled |
 //! | `frames` | picks the frames of a backtrace that a listing shows |
 
 #![forbid(unsafe_code)]
 
+mod awaited;
 mod frames;
 mod limits;
 mod listing;
@@ -25,9 +27,12 @@ mod tests;
 mod turns;
 mod wait;
 
+pub use awaited::{Awaited, AwaitedCalls, AwaitedSockets};
+pub(crate) use awaited::{AwaitedCall, Peer};
 #[cfg(all(shared_glibc, not(regatta_portable)))]
 pub(crate) use limits::Stack;
 pub use limits::{Holder, Limit};
+pub use listing::Listing;
 pub use preemption::Preemption;
 pub(crate) use preemption::Slice;
 pub use scheduler::GroupId;

@@ -19,8 +19,9 @@ use std::time::Duration;
 
 use regatta_types::random::Random;
 
+use super::awaited::{Awaited, Cause};
 use super::limits::{Holder, Limit, Stack};
-use super::listing::{self, Activity, Listed};
+use super::listing::{self, Activity, Listed, Listing};
 use super::preemption::Preemption;
 use super::scheduler::{GroupId, Interruption, Scheduler, Scope, ThreadId, Turn};
 use super::wait::{Key, Reason, Wait};
@@ -594,7 +595,7 @@ impl Threads {
     }
 
     /// Says what the threads of the running nodes do, and where. The caller's clock must be the real one.
-    pub fn list(&self) -> String {
+    pub fn list(&self, listing: Listing, awaited: &Awaited, now_ns: u64) -> String {
         let listed = self.with(|mut state| {
             let is_alive = |member: &Member| !state.ended.contains(&member.group);
             let ids: Vec<ThreadId> =
@@ -602,9 +603,12 @@ impl Threads {
 
             let mut listed = Vec::new();
             for id in ids {
+                let Some(thread) = state.listed(id, awaited).filter(|it| it.is_in(listing, now_ns)) else {
+                    continue;
+                };
                 let backtrace;
                 (state, backtrace) = self.backtrace(state, id);
-                listed.extend(state.listed(id, backtrace));
+                listed.push(Listed { backtrace, ..thread });
             }
             state.note_static_lock(&listed);
             listed
@@ -703,10 +707,11 @@ impl State {
         }
     }
 
-    fn listed(&self, id: ThreadId, backtrace: Option<Backtrace>) -> Option<Listed> {
+    fn listed(&self, id: ThreadId, awaited: &Awaited) -> Option<Listed> {
         let member = self.members.get(&id)?;
         let activity = match self.scheduler.waiting(id) {
             Some((wait, since_ns)) => {
+                let since_ns = awaited.calls.0.get(&id).map_or(since_ns, |call| call.began_ns);
                 Activity::Waits { reason: wait.reason, since_ns, has_deadline: wait.deadline_ns.is_some() }
             }
             None if self.holder() == id => Activity::Runs,
@@ -717,7 +722,11 @@ impl State {
             node: self.nodes[&member.group].clone(),
             name: member.name.clone(),
             activity,
-            backtrace,
+            cause: self
+                .scheduler
+                .waiting(id)
+                .map_or(Cause::Unknown, |(wait, _)| awaited.cause(id, &wait.keys)),
+            backtrace: None,
         })
     }
 }

@@ -61,6 +61,11 @@ pub(crate) enum Wakeup {
 }
 
 impl Reason {
+    /// Whether a thread that has nothing to do waits for this.
+    pub(super) const fn is_idle(self) -> bool {
+        !matches!(self, Self::Lock | Self::StaticLock | Self::Descriptor | Self::FileLock | Self::Sync)
+    }
+
     /// As the rest of a sentence about a thread.
     pub(super) const fn describe(self) -> &'static str {
         match self {

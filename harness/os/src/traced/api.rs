@@ -44,7 +44,7 @@ pub struct MachineSpec {
     pub sync_times: Box<dyn Fn() -> [Duration; 2] + Send + Sync>,
 }
 
-/// A program to start in the data folder of a machine, in a process group of its own.
+/// A program to start in a process group of its own: in the data folder of a machine, or in the working folder of its image.
 pub struct Command {
     /// The first names the program. Without a slash, it is searched in the `PATH` of `env`.
     pub arguments: Vec<OsString>,
@@ -99,5 +99,5 @@ impl std::error::Error for Unsupported {}
 pub const CORES: usize = 2;
 /// The memory that a machine appears to have.
 pub const MEMORY_BYTES: u64 = 4 << 30;
-/// The user and the group of all programs. Several servers refuse to run as root.
+/// The user and the group of all programs without an image. Several servers refuse to run as root.
 pub const USER: u32 = 1000;

@@ -14,7 +14,7 @@ use super::{ChildId, Command, MachineId, MachineSpec, Parts, Settings, Unsupport
 use crate::allocation::uncounted;
 use crate::files::Files;
 use crate::linked::{Simulated, real};
-use crate::threads::{Limit, TakesTurns, Threads, Turn};
+use crate::threads::{AwaitedCalls, Limit, TakesTurns, Threads, Turn};
 
 /// Whether this computer can run programs in a simulation. The first call tries it.
 ///
@@ -113,6 +113,21 @@ impl Programs {
     /// Sends a signal to the process group of a command.
     pub fn signal(&self, child: ChildId, signal: i32) {
         self.with(|tracer| tracer.signal_all(tracer.kernel.group_of(child), signal));
+    }
+
+    /// Sends a signal to the first process of a command.
+    pub fn signal_first(&self, child: ChildId, signal: i32) {
+        self.with(|tracer| tracer.signal_all(tracer.kernel.first_of(child), signal));
+    }
+
+    /// Kills one of the processes that descend from a command, which the number chooses. Returns its name.
+    pub fn kill_one(&self, child: ChildId, choice: u64) -> Option<String> {
+        self.with(|tracer| tracer.kill_one(child, choice)).flatten()
+    }
+
+    /// Since when each waiting thread is in its call, and which thread holds the lock that it wants.
+    pub fn awaited_calls(&self) -> AwaitedCalls {
+        self.with(|tracer| tracer.kernel.awaited_calls()).unwrap_or_default()
     }
 
     /// Sends a signal to all processes that descend from a command, also to those that have left its group.

@@ -1,7 +1,10 @@
 //! Which files the machine of a node has.
 
-use std::path::PathBuf;
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use crate::container::Container;
 use crate::mounts::Visible;
 
 /// Where a program sees the folder that holds the data folders of all nodes.
@@ -24,4 +27,21 @@ pub struct Layout {
     pub visible: Visible,
     /// The files and folders of the host that it may change.
     pub writable: Vec<PathBuf>,
+    /// What it has in place of the host's files, if its node runs an image.
+    pub container: Option<Arc<Container>>,
+}
+
+impl Layout {
+    /// The path that a machine without an image has for the same file. `None` for a file of the image or of a volume.
+    pub fn without_image<'a>(&self, path: &'a Path) -> Option<Cow<'a, Path>> {
+        let Some(container) = self.container.as_ref().filter(|_| !path.starts_with(PROJECT)) else {
+            return Some(path.into());
+        };
+        Some(self.in_machine(container.on_host(path)?).into())
+    }
+
+    /// The path that such a machine has for a file of the host. It stays the same when the project moves.
+    pub fn in_machine(&self, on_host: PathBuf) -> PathBuf {
+        on_host.strip_prefix(&self.project).map(|rest| Path::new(PROJECT).join(rest)).unwrap_or(on_host)
+    }
 }

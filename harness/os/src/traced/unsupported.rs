@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use super::{ChildId, Command, MachineId, MachineSpec, Settings, Unsupported};
 use crate::files::Files;
 use crate::linked::Simulated;
-use crate::threads::{Limit, Threads};
+use crate::threads::{AwaitedCalls, Limit, Threads};
 
 pub fn support() -> Result<(), Unsupported> {
     Err(unsupported())
@@ -63,6 +63,18 @@ impl Programs {
     }
 
     pub fn signal(&self, _: ChildId, _: i32) {
+        match *self {}
+    }
+
+    pub fn signal_first(&self, _: ChildId, _: i32) {
+        match *self {}
+    }
+
+    pub fn kill_one(&self, _: ChildId, _: u64) -> Option<String> {
+        match *self {}
+    }
+
+    pub fn awaited_calls(&self) -> AwaitedCalls {
         match *self {}
     }
 

@@ -195,7 +195,9 @@ fn take_programs(scenario: &mut Table, mut other: Table) {
 
 fn programs(scenario: &mut Table) -> impl Iterator<Item = &mut Table> {
     let processes = scenario.get_mut("process").and_then(Value::as_array_mut).into_iter().flatten();
-    processes.filter_map(Value::as_table_mut).filter(|process| process.contains_key("command"))
+    processes
+        .filter_map(Value::as_table_mut)
+        .filter(|process| process.contains_key("command") || process.contains_key("image"))
 }
 
 fn compare_programs(head: &Scenario, base: &Scenario) -> Differences {

@@ -34,6 +34,8 @@ pub struct Node {
     pub name: String,
     /// The name in its table: `n` for `n1` … `n5`, otherwise the name itself.
     pub group: String,
+    /// Further host names, under which programs find it.
+    pub aliases: Vec<String>,
     /// Its entry of [`Scenario::trust`](crate::Scenario::trust).
     pub trust: String,
     /// What its peers may do on it; everything if absent.

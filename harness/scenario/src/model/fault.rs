@@ -138,6 +138,10 @@ pub enum NodeFault {
     Pause,
     /// They end without a message to their peers.
     Crash,
+    /// They shut down gracefully, as in a deployment. What is left after its time is killed. They start again when the fault ends.
+    Stop,
+    /// One process of their programs is killed, as for lack of memory.
+    KillProcess,
     /// Processes keep all of their workers busy.
     CpuHog,
     /// Their wall clocks are wrong.
@@ -194,13 +198,13 @@ impl NodeFault {
     /// Whether it happens once, and leaves nothing to lift.
     #[must_use]
     pub const fn is_instant(self) -> bool {
-        matches!(self, Self::Rebind | Self::Command { is_instant: true, .. })
+        matches!(self, Self::Rebind | Self::KillProcess | Self::Command { is_instant: true, .. })
     }
 
-    /// Whether it ends its nodes at once, and its end starts them again. A command may do so too, which only its definition says.
+    /// Whether it ends its nodes, and its end starts them again. A command may do so too, which only its definition says.
     #[must_use]
     pub const fn is_crash(self) -> bool {
-        matches!(self, Self::Crash | Self::PowerCut | Self::OutOfMemory)
+        matches!(self, Self::Crash | Self::Stop | Self::PowerCut | Self::OutOfMemory)
     }
 
     /// The fault of a disk that this is, if it is one.
@@ -218,7 +222,7 @@ impl NodeFault {
 words! {
     /// A family of the faults that `explore` adds to a file.
     pub enum FaultFamily {
-        /// Stands for all of the others, but for commands and those of a disk only where the file allows them.
+        /// Stands for all of the others, but for those of programs, commands and disks only where the file allows them.
         All = "all",
         /// Partitions in both directions: of a node, a minority or a majority, with a bridge, or as a ring.
         Partition = "partition",
@@ -246,10 +250,17 @@ words! {
         SyncError = "sync-error",
         /// The `command_faults` of the file strike.
         Command = "command",
+        /// Programs shut down gracefully, and start again.
+        Stop = "stop",
+        /// Single processes of programs are killed.
+        KillProcess = "kill-process",
     }
 }
 
 impl FaultFamily {
+    /// The families that strike only the programs of a file.
+    pub const OF_PROGRAMS: [Self; 2] = [Self::Stop, Self::KillProcess];
+
     /// Whether a list has this family, by its name or as one of `all`.
     #[must_use]
     pub fn is_among(self, families: &[Self]) -> bool {
@@ -267,12 +278,14 @@ impl FaultFamily {
         }
     }
 
-    /// The families that a list stands for in a file with these `disk_faults`. `all` is not among them, and `command` only
-    /// if the list names it.
+    /// The families that a list stands for in a file with these `disk_faults`. `all` is not among them. `command` and
+    /// [those of programs](Self::OF_PROGRAMS) are only if the list names them.
     #[must_use]
     pub fn expand(families: &[Self], disk_faults: &[DiskFault]) -> Vec<Self> {
         let is_of_all = |family: &Self| {
-            *family != Self::Command && family.of_disk().is_none_or(|fault| disk_faults.contains(&fault))
+            *family != Self::Command
+                && !Self::OF_PROGRAMS.contains(family)
+                && family.of_disk().is_none_or(|fault| disk_faults.contains(&fault))
         };
         let has_all = families.contains(&Self::All);
         let each = Self::ALL.iter().copied().filter(|family| *family != Self::All);
@@ -355,6 +368,12 @@ impl Target {
     /// The words that choose nodes; no node can have such a name.
     pub const WORDS: [(&'static str, Self); 4] =
         [("one", Self::One), ("minority", Self::Minority), ("majority", Self::Majority), ("all", Self::All)];
+
+    /// Whether a file uses this word to choose nodes, so that no node can have it as its name.
+    #[must_use]
+    pub fn is_word(name: &str) -> bool {
+        Self::WORDS.iter().any(|(word, _)| *word == name) || ["rest", "first", "none"].contains(&name)
+    }
 
     /// The nodes among which the seed chooses, if not among all.
     #[must_use]

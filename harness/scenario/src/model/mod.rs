@@ -10,8 +10,10 @@ mod cell;
 mod cluster;
 mod command_fault;
 mod dilate;
+mod environment;
 mod expect;
 mod fault;
+mod image;
 mod load;
 mod measured;
 mod nemesis;
@@ -25,6 +27,7 @@ mod url;
 pub use cell::Cell;
 pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Tcp, Trust};
 pub use command_fault::{CommandFault, PROGRAM_SEEDS};
+pub use environment::{Environment, VariableFile};
 pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{
     ANSWERED_DEFAULT, BuiltInModel, Expectation, IsolationLevel, NO_PANIC, PrintedModel, Rule, Snapshot, View,
@@ -33,6 +36,7 @@ pub use fault::{
     Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides,
     Target, WriteAim,
 };
+pub use image::{Image, Mount, Volume, is_place};
 pub use load::{
     AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
@@ -41,7 +45,8 @@ pub use measured::NodeFigure;
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use program::{
     CommandLine, JEPSEN, NodeFact, NodeList, PROGRAM_BEHAVIOUR, Piece, Probe, ProbeKind, Program,
-    READY_WITHIN_DEFAULT, Restart, RestartPolicy, RunCommand, StopSignal, Template,
+    READY_WITHIN_DEFAULT, Readiness, Restart, RestartPolicy, RunCommand, STOP_WITHIN_DEFAULT, StopSignal,
+    Template,
 };
 #[doc(inline)]
 pub use regatta_types::{DiskFault, FileSystem, WriteMoment};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use regatta_types::words;
 
-use super::{Action, Load, Rule, Scenario, Target, ValueSource, World};
+use super::{Action, Fault, FaultKind, Image, Load, NodeFault, Rule, Scenario, Target, ValueSource, World};
 
 /// The `behaviour` of a process that is a program.
 pub const PROGRAM_BEHAVIOUR: &str = "command";
@@ -14,24 +14,32 @@ pub const PROGRAM_BEHAVIOUR: &str = "command";
 pub const JEPSEN: &str = "jepsen";
 /// The time that a program has to become ready when its file does not say.
 pub const READY_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
+/// The time that the fault `stop` gives to a program when its file does not say, as Docker does.
+pub const STOP_WITHIN_DEFAULT: Duration = Duration::from_secs(10);
 
 /// A process that is an operating system's program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     /// The command that builds it, in the folder of the project: a program and its arguments. Empty if there is none.
     pub build: Vec<String>,
-    /// What runs at each start of its node.
+    /// The image from which it runs; otherwise it has the files of the host.
+    pub image: Option<Image>,
+    /// What runs at each start of its node. It has no arguments if the image's command runs.
     pub command: CommandLine,
-    /// What is written before the node's first start, by its path in the node's data folder.
+    /// Whether it is a job that has to succeed at its node's first start, such as a migration.
+    pub runs_once: bool,
+    /// What is written before the node's first start, by its path in the node's data folder, or by an absolute path in its image.
     pub files: Vec<(String, Template)>,
     /// What runs after that, in order, and only then.
     pub setup: Vec<CommandLine>,
-    /// What succeeds once it is ready, and for how long a start waits for that.
-    pub ready: Option<(Probe, Duration)>,
+    /// What succeeds once it is ready.
+    pub ready: Option<Readiness>,
     /// The states that its node reports, each while its probe succeeds.
     pub states: Vec<(String, Probe)>,
-    /// What the step `stop` sends to it.
-    pub stop_signal: StopSignal,
+    /// What `stop` sends to it; if absent, the signal of its image, or SIGTERM.
+    pub stop_signal: Option<StopSignal>,
+    /// How long the fault `stop` waits before it kills the program.
+    pub stop_within: Duration,
     /// The statuses with which it may end after that signal; empty if the file does not say.
     pub stop_status: Vec<u8>,
     /// Whether it is a client that prints its operations in Jepsen's format.
@@ -40,22 +48,48 @@ pub struct Program {
     pub restart: Option<Restart>,
 }
 
+/// The key `ready` of a program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readiness {
+    /// What succeeds once the program is ready.
+    pub probe: Probe,
+    /// How long a start waits for that.
+    pub within: Duration,
+    /// The pause before each attempt, also before the first; if absent, the harness chooses.
+    pub every: Option<Duration>,
+}
+
 impl Program {
-    /// Whether its command, its set-up or its files name the folder of the project.
+    /// Whether its command, its set-up or its files name the folder of the project, or its image has a mount.
     #[must_use]
     pub fn uses_project(&self) -> bool {
-        let commands = || std::iter::once(&self.command).chain(&self.setup);
-        let named = commands().flat_map(|command| command.env.iter()).chain(&self.files);
-        let mut texts = commands().flat_map(|command| &command.arguments).chain(named.map(|(_, text)| text));
-        texts.any(Template::uses_project)
+        let files = self.files.iter().map(|(_, text)| text);
+        self.commands().flat_map(CommandLine::templates).chain(files).any(Template::uses_project)
+            || self.image.as_ref().is_some_and(|image| !image.mounts.is_empty())
+    }
+
+    /// Whether the start of its node waits for it.
+    #[must_use]
+    pub const fn is_awaited(&self) -> bool {
+        self.ready.is_some() || self.runs_once
+    }
+
+    /// Whether it has to keep running, as a client and a job do not.
+    #[must_use]
+    pub const fn is_server(&self) -> bool {
+        !self.prints_history && !self.runs_once
+    }
+
+    fn commands(&self) -> impl Iterator<Item = &CommandLine> {
+        let entrypoint = self.image.iter().flat_map(|image| &image.entrypoint);
+        std::iter::once(&self.command).chain(&self.setup).chain(entrypoint)
     }
 }
 
 impl Scenario {
     /// Every command that a node may run: programs, their set-ups and probes, steps, expectations and faults.
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
-        let of_programs =
-            self.programs().flat_map(|(_, program)| std::iter::once(&program.command).chain(&program.setup));
+        let of_programs = self.programs().flat_map(|(_, program)| program.commands());
         let of_faults =
             self.command_faults.iter().flat_map(|it| std::iter::once(&it.command).chain(&it.undo));
         of_programs.chain(self.probes().filter_map(Probe::command)).chain(of_faults)
@@ -65,7 +99,7 @@ impl Scenario {
     fn probes(&self) -> impl Iterator<Item = &Probe> {
         let of_programs = self.programs().flat_map(|(_, program)| {
             let states = program.states.iter().map(|(_, probe)| probe);
-            program.ready.iter().map(|(probe, _)| probe).chain(states)
+            program.ready.iter().map(|ready| &ready.probe).chain(states)
         });
         let of_steps = self.steps.iter().filter_map(|step| match &step.action {
             Action::Run(run) => Some(&run.probe),
@@ -86,6 +120,13 @@ impl Scenario {
         let sent =
             self.loads.iter().filter_map(Load::http).flat_map(|it| it.names_in(ValueSource::Environment));
         texts.flat_map(Template::variables).chain(sent).collect()
+    }
+
+    /// Whether a program of it may end by itself, and then be started again.
+    #[must_use]
+    pub fn may_restart(&self, program: &Program) -> bool {
+        let kills = |fault: &Fault| matches!(fault.kind, FaultKind::Nodes(NodeFault::KillProcess, _));
+        program.restart.is_some() || self.faults().any(kills)
     }
 
     /// Whether it has any [command](Self::commands).
@@ -134,7 +175,7 @@ pub struct Restart {
 /// A command. No shell reads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommandLine {
-    /// The program, and then its arguments. Never empty.
+    /// The program, and then its arguments. Only an image lets that be empty.
     pub arguments: Vec<Template>,
     /// Its environment variables.
     pub env: Arc<[(String, Template)]>,
@@ -229,7 +270,9 @@ impl Template {
         names.collect()
     }
 
-    fn uses_project(&self) -> bool {
+    /// Whether it names the folder of the project.
+    #[must_use]
+    pub fn uses_project(&self) -> bool {
         self.0.iter().any(|piece| match piece {
             Piece::List(list) => list.each.uses_project(),
             piece => *piece == Piece::Project,
@@ -299,6 +342,14 @@ words! {
         Interrupt = "INT",
         /// SIGQUIT.
         Quit = "QUIT",
+        /// SIGHUP.
+        HangUp = "HUP",
+        /// SIGUSR1.
+        User1 = "USR1",
+        /// SIGUSR2.
+        User2 = "USR2",
+        /// SIGWINCH, with which Apache's server shuts down gracefully.
+        Window = "WINCH",
     }
 }
 

@@ -81,6 +81,8 @@ pub struct Scenario {
     pub file_system: FileSystem,
     /// The paths of the machine that programs, and all nodes in `namespace`, may change.
     pub shared_paths: Vec<Template>,
+    /// Where each `{{env.NAME}}` comes from.
+    pub environment: super::Environment,
     /// The bugs that `explore` sets aside: the reason for each signature.
     pub known: BTreeMap<String, String>,
     /// The entries of `[trust]`; `member` is always there.

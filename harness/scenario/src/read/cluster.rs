@@ -62,6 +62,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
     let mut node = Node {
         name: String::new(),
         group: name.required(),
+        aliases: aliases(f),
         trust: f.trust("trust").or("member".to_owned()),
         acl: acl(f),
         start: f.word("start").or_default(),
@@ -117,6 +118,16 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         node
     };
     (0..count.unwrap_or(1)).map(one).collect()
+}
+
+fn aliases(f: &Fields<'_>) -> Vec<String> {
+    let aliases =
+        f.texts("aliases", "api").about("Further host names, under which programs find it.").or_default();
+    let is_in_name = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    if let Some(alias) = aliases.iter().find(|alias| alias.is_empty() || !alias.chars().all(is_in_name)) {
+        f.report("aliases", format!("`{alias}` is no host name"), "use letters, digits, `-`, `_` and `.`");
+    }
+    aliases
 }
 
 /// Checks the range of a group's size, and returns its upper end.
@@ -176,7 +187,7 @@ fn acl(f: &Fields<'_>) -> Option<Acl> {
 
 /// Reports a name that the runtime refuses, or that chooses nodes elsewhere in the file.
 fn check_name(f: &Fields<'_>, name: &str, count: Option<u64>) {
-    if Target::WORDS.iter().any(|(word, _)| *word == name) || ["rest", "first", "none"].contains(&name) {
+    if Target::is_word(name) {
         let message = format!("a node cannot be called `{name}`: the word chooses nodes elsewhere");
         f.report("name", message, None);
     } else if let Err(error) = NodeName::check(&numbered(name, count, count.unwrap_or(1) - 1)) {
@@ -192,7 +203,7 @@ fn mailbox(f: &Fields<'_>) -> Mailbox {
 /// The processes of a `[[process]]` table.
 pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let on = f.groups("on").not_empty().required();
-    let is_program = f.has("command");
+    let is_program = is_program(f);
     let behaviour = behaviour(f);
     let label = f.text("label", "receiver").optional();
     let name = f.name("name", "echo").optional();
@@ -221,22 +232,28 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     f.context.names.instances(&on, base, of_program.is_some(), count).into_iter().map(one).collect()
 }
 
-/// A process has either a behaviour or a command.
+fn is_program(f: &Fields<'_>) -> bool {
+    f.has("command") || f.has("image")
+}
+
+/// A process has a behaviour, or is a program.
 fn behaviour(f: &Fields<'_>) -> String {
-    if f.has("command") {
+    if is_program(f) {
         f.allow(["behaviour"]);
         if f.has("behaviour") {
-            f.report("behaviour", "a process has a `behaviour` or a `command`, not both", None);
+            let other = if f.has("command") { "a `command`" } else { "an `image`" };
+            f.report("behaviour", format!("a process has a `behaviour` or {other}, not both"), None);
         }
         return PROGRAM_BEHAVIOUR.to_owned();
     }
 
     let behaviour = f.behaviour("behaviour");
     if f.describing {
-        let either = json!({ "oneOf": [{ "required": ["behaviour"] }, { "required": ["command"] }] });
+        let program = json!({ "anyOf": [{ "required": ["command"] }, { "required": ["image"] }] });
+        let either = json!({ "oneOf": [{ "required": ["behaviour"] }, program] });
         f.description.borrow_mut().rules.push(either);
         return behaviour.or_default();
     }
-    f.allow(["command"]);
+    f.allow(["command", "image"]);
     behaviour.required()
 }

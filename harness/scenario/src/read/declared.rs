@@ -203,8 +203,11 @@ fn label<'t>(process: &'t Table, last: &'static str) -> Option<(&'static str, &'
     ["label", "global", "name", last].into_iter().find_map(|key| Some((key, process.text(key)?)))
 }
 
-/// The name of the file that the `command` of a process starts.
+/// The name of the file that the `command` of a process starts. Services often share an image, so with one it is that of the node.
 pub(super) fn program_name(process: &Table) -> Option<&str> {
+    if process.get("image").is_some() {
+        return process.texts("on").next();
+    }
     process.texts("command").next()?.rsplit('/').next()
 }
 

@@ -56,6 +56,17 @@ pub(super) const FAULTS: &[Choice<FaultKind>] = &[
     }),
     Choice::keys("pause", "Suspends nodes.", |f, key| nodes(f, key, NodeFault::Pause)),
     Choice::keys("crash", "Ends nodes at once.", |f, key| nodes(f, key, NodeFault::Crash)),
+    Choice::keys("stop", "Shuts nodes down gracefully, as a deployment does.", |f, key| {
+        nodes(f, key, NodeFault::Stop)
+    }),
+    Choice::keys(
+        "kill-process",
+        "Kills one process of the programs of nodes, as a lack of memory does.",
+        |f, key| {
+            f.ignores("hold", "the fault happens once");
+            nodes(f, key, NodeFault::KillProcess)
+        },
+    ),
     Choice::keys("power-cut", "Ends nodes at once; their real files lose what was not synced.", |f, key| {
         nodes(f, key, NodeFault::PowerCut)
     }),

@@ -15,7 +15,7 @@ use super::fields::Fields;
 use super::known::known;
 use super::load::{gate, load};
 use super::step::step;
-use super::{command_fault, points, program, program_reach, totals, verdicts};
+use super::{command_fault, image, points, program, program_reach, totals, verdicts};
 use crate::model::{Cell, DISK_LATENCY_DEFAULT, Scenario, TIMEOUT_DEFAULT, World};
 use crate::name_text;
 
@@ -106,6 +106,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
         lists_disk_faults: f.has("disk_faults"),
         file_system: f.word("file_system").about("What a power cut must leave of real files.").or_default(),
         shared_paths: program::shared_paths(f),
+        environment: program::environment(f),
         known: known(f),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
@@ -162,6 +163,7 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
 
     check_leases(f, &scenario.nodes);
     command_fault::check(f, scenario);
+    image::check(f, scenario);
     points::check(f, scenario);
     program::check_history_is_printed(f, scenario);
     program_reach::check(f, scenario);

@@ -32,6 +32,7 @@ mod fields;
 mod file;
 mod format;
 pub(crate) mod group_sizes;
+mod image;
 mod known;
 mod limits;
 mod load;

@@ -9,11 +9,13 @@ use serde_json::{Value as Json, json};
 
 use super::choice::Choice;
 use super::fields::{Fields, Found, Given, describe};
+use super::image::image;
 use super::schema;
 use super::template::{Scope, built_in, placeholders};
 use crate::model::{
-    Action, CommandLine, JEPSEN, NodeList, Piece, Probe, ProbeKind, Program, READY_WITHIN_DEFAULT, Restart,
-    Rule, RunCommand, Scenario, Target, Template,
+    Action, CommandLine, Environment, JEPSEN, NodeList, Piece, Probe, ProbeKind, Program,
+    READY_WITHIN_DEFAULT, Readiness, Restart, Rule, RunCommand, STOP_WITHIN_DEFAULT, Scenario, Target,
+    Template, is_place,
 };
 use crate::tree::{Entry, Value};
 
@@ -58,22 +60,32 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
     let commands = Commands::new(f, Scope { args, lists: lists.into_iter().collect(), has_history: false });
     let ready = f.table("ready", |f| {
         let within = f.time("within").about("How long a start waits for it.").or(READY_WITHIN_DEFAULT);
-        (commands.probe(f), within)
+        let every = f.time("every").about("The pause before each attempt.").optional();
+        if every.is_some_and(|every| every >= within) {
+            f.report("every", "`every` must be shorter than `within`", None);
+        }
+        Readiness { probe: commands.probe(f), within, every }
     });
     let history =
         f.value("history", JEPSEN, &|| json!({ "const": JEPSEN }), |given| given.pick([JEPSEN].into_iter()));
 
     Program {
         build: build(f),
+        image: image(f, &commands),
+        runs_once: runs_once(f),
         command: commands
             .command(f)
             .about("A program and its arguments, in place of a behaviour.")
-            .or_default(),
+            .or(CommandLine { arguments: Vec::new(), env: commands.env.clone() }),
         files: files(f, &commands.scope),
         setup: commands.setup(f),
         ready: ready.about("What succeeds once the program is ready.").optional(),
         states: f.entries("states", "What succeeds while the node is in each state.", |f| commands.probe(f)),
-        stop_signal: f.word("stop_signal").about("What the step `stop` sends to the program.").or_default(),
+        stop_signal: f.word("stop_signal").about("What `stop` sends to the program.").optional(),
+        stop_within: f
+            .time("stop_within")
+            .about("How long the fault `stop` waits before it kills the program.")
+            .or(STOP_WITHIN_DEFAULT),
         stop_status: stop_status(f),
         restart: restart(f),
         prints_history: history
@@ -95,6 +107,12 @@ pub(super) fn expected_command(f: &Fields<'_>, key: &'static str) -> Rule {
         run: f.table(key, read).optional().unwrap_or_else(|| describe(read).0),
         within: f.time("within").or(EXPECTED_WITHIN),
     }
+}
+
+/// The key `env_from` of a file.
+pub(super) fn environment(f: &Fields<'_>) -> Environment {
+    let files = f.list("env_from", ".env", &schema::text, |given| Some(given.text()?.text.as_str().into()));
+    Environment(files.about("The files that have the variables which the environment lacks.").or_default())
 }
 
 /// The key `shared_paths` of a file.
@@ -136,7 +154,7 @@ pub(super) fn check_history_is_printed(f: &Fields<'_>, scenario: &Scenario) {
 pub(super) fn allow_for_readiness(f: &Fields<'_>, scenario: &mut Scenario) {
     let mut times: BTreeMap<String, Duration> = BTreeMap::new();
     for (process, program) in scenario.programs() {
-        if let Some((_, within)) = &program.ready {
+        if let Some(Readiness { within, .. }) = &program.ready {
             let time = times.entry(process.on.clone()).or_default();
             *time = time.saturating_add(*within);
         }
@@ -192,11 +210,21 @@ impl<'a> Commands<'a> {
         f.value(key, COMMAND_EXAMPLE, &command_schema, |given| self.line(given))
     }
 
+    /// An empty one removes that of the image.
+    pub(super) fn entrypoint<'f>(&self, f: &'f Fields<'_>) -> Found<'f, CommandLine> {
+        let schema = &|| json!({ "type": "array", "items": plain_schema() });
+        f.value("entrypoint", COMMAND_EXAMPLE, schema, |given| self.words(given))
+    }
+
     fn line(&self, given: Given<'_>) -> Option<CommandLine> {
         if matches!(&given.node.value, Value::Array(all) if all.is_empty()) {
             given.report("this command is empty", "name a program, and then its arguments");
             return None;
         }
+        self.words(given)
+    }
+
+    fn words(&self, given: Given<'_>) -> Option<CommandLine> {
         let given = Given { example: COMMAND_EXAMPLE, ..given };
         let arguments = given.elements("a list of arguments")?.filter_map(|it| self.scope.template(it));
         Some(CommandLine { arguments: arguments.collect(), env: self.env.clone() })
@@ -240,6 +268,15 @@ impl<'a> Commands<'a> {
         });
         contains.about("Whole words or numbers that the output or the body must have.").optional()
     }
+}
+
+fn runs_once(f: &Fields<'_>) -> bool {
+    let runs_once =
+        f.flag("once").about("Whether it is a job that has to succeed at the node's first start.").or(false);
+    for key in ["ready", "history"].into_iter().filter(|key| runs_once && f.has(key)) {
+        f.report(key, format!("a program with `once` has no `{key}`"), "its node is ready when it has ended");
+    }
+    runs_once
 }
 
 fn stop_status(f: &Fields<'_>) -> Vec<u8> {
@@ -310,7 +347,10 @@ pub(super) fn lists(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Arc<NodeL
 fn files(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Template)> {
     let check = |name: &str| {
         let is_below = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-        (name.is_empty() || !is_below).then_some("the path of a file lies below the node's data folder")
+        let is_in_image = f.has("image") && is_place(Path::new(name));
+        (name.is_empty() || !is_below && !is_in_image).then_some(
+            "the path of a file lies below the node's data folder, or is an absolute one in its `image`",
+        )
     };
     let files = templates(f, "files", r#"{ "redis.conf" = "bind {{ip}}" }"#, scope, check);
     files.about("Files that are written into the data folder before the node's first start.").or_default()

@@ -98,7 +98,11 @@ impl Scope<'_> {
 /// The placeholder with this name that every text can have.
 pub(super) fn built_in(name: &str) -> Option<Piece> {
     let of_the_run = || OF_THE_RUN.into_iter().find(|(known, _)| *known == name).map(|(_, piece)| piece);
-    NodeFact::from_name(name).map(|fact| Piece::Node(None, fact)).or_else(of_the_run)
+    // With these, a text can have a `${` that the matrix leaves alone, or a `{{` that begins no placeholder.
+    let signs = [("dollar", "$"), ("brace", "{")];
+    let sign =
+        || signs.iter().find(|(known, _)| *known == name).map(|(_, sign)| Piece::Text((*sign).to_owned()));
+    NodeFact::from_name(name).map(|fact| Piece::Node(None, fact)).or_else(of_the_run).or_else(sign)
 }
 
 /// Where each placeholder begins, and its name.

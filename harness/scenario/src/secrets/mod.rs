@@ -50,12 +50,16 @@ enum Place {
 }
 
 impl Secrets {
-    /// Reads the variables of this process.
+    /// Reads the scenario's variables.
     #[must_use]
     pub fn of(scenario: &Scenario) -> Self {
         let mut secrets = Self::default();
         for name in scenario.variables() {
-            secrets.add(name, &env::var_os(name).unwrap_or_default().to_string_lossy(), &scenario.source);
+            secrets.add(
+                name,
+                &scenario.environment.get(name).unwrap_or_default().to_string_lossy(),
+                &scenario.source,
+            );
         }
         secrets
     }

@@ -16,6 +16,7 @@
 // | `despite` | which expectations must hold under which faults |
 // | `growth` | the power cuts that wait for a file to grow |
 // | `length` | whether the run of one seed is short or long |
+// | `loads` | how long its loads last |
 // | `pace` | how often its clients ask |
 // | `sizes` | how many nodes it has |
 // | `strikes` | its faults |
@@ -27,6 +28,7 @@ mod base;
 mod despite;
 mod growth;
 mod length;
+mod loads;
 mod pace;
 mod sizes;
 mod strikes;
@@ -40,6 +42,7 @@ use std::time::Duration;
 use aims::Aims;
 use despite::Claim;
 use length::Length;
+use loads::Loads;
 use pace::Clients;
 use strikes::Storm;
 
@@ -77,6 +80,7 @@ pub struct Swarm {
     /// The behaviour of each process.
     behaviours: Vec<String>,
     clients: Clients,
+    loads: Loads,
     /// Whether the file sets `calm`, which no seed shortens.
     has_calm: bool,
     is_simulated: bool,
@@ -103,6 +107,7 @@ impl Swarm {
             nodes: scenario.nodes.clone(),
             behaviours: scenario.processes.iter().map(|process| process.behaviour.clone()).collect(),
             clients: Clients::default(),
+            loads: Loads::of(scenario),
             has_calm: scenario.calm.is_some(),
             is_simulated: scenario.searched_in() == World::Sim,
             has_entities: false,
@@ -189,6 +194,7 @@ impl Swarm {
     pub fn families_besides(scenario: &Scenario) -> Vec<FaultFamily> {
         let is_used = |family: &FaultFamily| match family {
             FaultFamily::All => true,
+            _ if FaultFamily::OF_PROGRAMS.contains(family) && scenario.programs().next().is_none() => true,
             FaultFamily::FaultPoints => scenario.fault_points > 0.0,
             FaultFamily::StartCut => scenario.faults().any(|fault| fault.name == "partition"),
             _ => strikes::kinds(&[*family]).any(|kind| scenario.faults().any(|fault| fault.name == kind)),
@@ -235,6 +241,7 @@ impl Swarm {
         storm.faults_mut().for_each(|fault| self.aims.aim(fault, &mut random));
         self.clients.draw_pace(tree, length, storm.span, &mut random);
         arguments::draw(tree, &mut random);
+        self.loads.prolong(tree, &mut storm, &self.moments, &mut Random::apart(seed, "loads"));
         storm.add_to(tree, &first_nodes);
         if has_cuts {
             growth::add_cuts(tree, &self.aims, &mut random);

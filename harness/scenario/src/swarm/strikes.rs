@@ -56,7 +56,9 @@ impl Storm {
             overtime = overtime.max((at + hold).saturating_sub(span).min(OVERTIME_MAX));
             if let Some(fault) = fault(families, random) {
                 let mut fault = table(&fault);
-                fault.set("hold", duration(hold));
+                if fault.get("kill-process").is_none() {
+                    fault.set("hold", duration(hold));
+                }
                 strikes.push((Duration::from_micros(at.as_micros() as u64), fault));
                 last = if random.happens(0.5) { at } else { at + hold };
             }
@@ -99,6 +101,16 @@ impl Storm {
         }
     }
 
+    /// When its last fault has ended, counted from the first step, in a run whose own steps end at `steps_end`.
+    pub(super) fn end(&self, steps_end: Duration) -> Duration {
+        steps_end + self.tail
+    }
+
+    /// The file's own steps take so much longer.
+    pub(super) const fn give_way(&mut self, time: Duration) {
+        self.tail = self.tail.saturating_sub(time);
+    }
+
     /// The tables of its strikes.
     pub(super) fn faults_mut(&mut self) -> impl Iterator<Item = &mut Table> {
         self.strikes.iter_mut().map(|(_, fault)| fault)
@@ -112,7 +124,9 @@ impl Storm {
         if let Some(cut) = self.first_cut {
             start_behind(cut, nodes, tree);
         }
-        push(tree, "step", with("sleep", duration(self.tail)));
+        if !self.tail.is_zero() {
+            push(tree, "step", with("sleep", duration(self.tail)));
+        }
 
         let strikes = self.strikes.into_iter().map(|(at, fault)| {
             let mut strike = with("at", duration(at));
@@ -148,6 +162,8 @@ const fn faults(family: FaultFamily) -> &'static [&'static str] {
         FaultFamily::Crash => {
             &["crash = 'one'", "crash = 'one'", "crash = 'one'", "crash = 'majority'", "crash = 'all'"]
         }
+        FaultFamily::Stop => &["stop = 'one'", "stop = 'one'", "stop = 'one'", "stop = 'all'"],
+        FaultFamily::KillProcess => &["kill-process = 'one'"],
         FaultFamily::PowerCut => {
             &["power-cut = 'one'", "power-cut = 'one'", "power-cut = 'majority'", "power-cut = 'all'"]
         }

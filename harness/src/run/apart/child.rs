@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use regatta_node::behaviour::Behaviours;
+use regatta_node::image::Images;
 use regatta_node::instrument::quieten_panics;
 use regatta_os::platform;
 use regatta_scenario::model::Tolerance;
@@ -84,6 +85,7 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
     let for_progress = socket.try_clone()?;
     let mut options = RunOptions {
         omits_packets: order.omits_packets,
+        images: Images::in_folders(order.images)?,
         slow_runs: Some(SlowRuns::new(move |reached| {
             _ = write_line(&for_progress, &Reply::Reached(reached));
         })),

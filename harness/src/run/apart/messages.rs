@@ -31,6 +31,9 @@ pub(super) struct Order {
     pub(super) live: Option<RawFd>,
     pub(super) are_panics_quiet: bool,
     pub(super) omits_packets: bool,
+    /// The folder of each image, by its name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) images: Vec<(String, OsString)>,
     /// Whether the child only fills the cache of set-ups, and sends no reply.
     pub(super) only_sets_up: bool,
     /// An empty folder for the disks of crashes, which goes away however the parent ends.

@@ -163,6 +163,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
         live: options.live.as_ref().map(|file| file.as_raw_fd()),
         are_panics_quiet: are_panics_quiet(),
         omits_packets: options.omits_packets,
+        images: if scenario.images().next().is_some() { options.images.folders() } else { Vec::new() },
         only_sets_up: false,
         disks: None,
     }

@@ -10,6 +10,7 @@ use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::{DiskFault, FaultKind, NodeFault};
 
 use super::injector::{FaultInjector, rule_of};
+use super::programs::finish_stop;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError};
 use crate::world::{Condition, runs_programs};
 
@@ -47,6 +48,7 @@ impl FaultInjector {
             return Ok(());
         }
         let _under_way = self.ending.read().await;
+        self.await_stop(key).await;
         let Some(record) = self.mark_ended(key) else { return Ok(()) };
         let cluster = &self.session.cluster;
         if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
@@ -72,6 +74,15 @@ impl FaultInjector {
         }
         self.session.shared.touch();
         Ok(())
+    }
+
+    /// The fault `stop` is in force until its nodes are down, even if its `hold` is shorter.
+    async fn await_stop(&self, key: Key) {
+        let Some(record) = self.session.faults.record(key) else { return };
+        if record.is_active() && matches!(record.fault.kind, FaultKind::Nodes(NodeFault::Stop, _)) {
+            let since = self.session.points.now().saturating_sub(record.started);
+            join_all(record.held().map(|node| finish_stop(&self.session, key, node, since))).await;
+        }
     }
 
     /// Ends a fault at one node, unless that would undo another.

@@ -88,7 +88,7 @@ impl FaultInjector {
             }
         }
         session.faults.complete(key, session.points.now());
-        if matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
+        if matches!(fault.kind, FaultKind::Nodes(it, _) if it.is_instant()) {
             // It happens once, and there is nothing to lift.
             self.mark_ended(key);
         } else if let Some(hold) = fault.hold {
@@ -120,6 +120,8 @@ impl FaultInjector {
         match fault {
             NodeFault::Pause => cluster.pause(node, true).await,
             NodeFault::Crash => self.session.kill(node).await,
+            NodeFault::Stop => self.begin_stop(key, node).await,
+            NodeFault::KillProcess => self.kill_process(node).await,
             NodeFault::PowerCut => self.session.kill_by(node, cluster.crash(node, Crash::PowerCut)).await,
             NodeFault::DiskFull { .. } | NodeFault::SyncError { .. } => {
                 fault.of_disk().inspect(|fault| self.session.shared.folders.writes.start_fault(node, *fault));

@@ -49,7 +49,9 @@ impl ScenarioRunner {
         self.end_clients(Part::Expectation(*first)).await;
         for (index, id, run, within) in commands {
             let result = self.run_expected(index, run, within).await;
-            session.results.lock().commands.insert(id.clone(), result);
+            let mut results = session.results.lock();
+            results.audit_failed = results.audit_failed.or(result.is_err().then(|| session.points.now()));
+            results.commands.insert(id.clone(), result);
         }
     }
 

@@ -8,7 +8,6 @@ mod loads;
 mod prompt;
 mod rest;
 mod runner;
-mod shutdown;
 mod standstill;
 mod steps;
 mod stops;

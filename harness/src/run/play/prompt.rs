@@ -14,6 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::attach::Listing;
 use regatta_console::{Command, Console, LineReader};
+use regatta_node::world::{NodeCommand, Typed};
 use regatta_scenario::condition::Condition;
 use regatta_scenario::diagnostic::suggestion;
 use regatta_scenario::document::finding::Subject;
@@ -23,6 +24,7 @@ use regatta_scenario::secrets::Secrets;
 use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, name_text, printable};
 use regatta_text::{copied, indented};
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::attach;
 use crate::run::inject::FaultInjector;
@@ -35,9 +37,13 @@ use crate::world::runs_programs;
 /// The name of the breakpoint after the last step.
 pub(crate) const END: &str = "end";
 
+/// How long a command on a node may take.
+const RUN_WITHIN: Duration = Duration::from_secs(30);
+
 /// The commands for runs, with their arguments, and what each does.
-const COMMANDS: [(&str, &str, &str); 9] = [
+const COMMANDS: [(&str, &str, &str); 10] = [
     ("eval", "CEL", "the value of an expression, and of its parts"),
+    ("run", "NODE …", "run a command on a node: run db psql -c 'SELECT 1'"),
     ("fault", "{ … }", "start a fault, as a step would: fault { partition = [[\"n1\"], [\"rest\"]] }"),
     ("heal", "", "end all faults and nemeses"),
     ("sleep", "TIME", "let time pass"),
@@ -258,6 +264,7 @@ impl Prompt {
             }
             "help" if rest.is_empty() => help(),
             "eval" => self.evaluate(rest)?,
+            "run" => self.run_on_node(rest, begun).await?,
             "fault" => {
                 let fault = match load_fault(rest, &self.session.scenario) {
                     Ok(fault) => fault,
@@ -283,6 +290,50 @@ impl Prompt {
             "save" => self.save(rest)?,
             _ => self.attach_command(line, begun).await,
         }))
+    }
+
+    /// In `sim`, time passes only while the command waits, as for a disk or for another node.
+    async fn run_on_node(&mut self, line: &str, begun: Duration) -> Result<String, String> {
+        let session = self.session.clone();
+        let words = shlex::split(line).ok_or("a quote is not closed")?;
+        let Some((node, arguments @ [_, ..])) = words.split_first() else {
+            return Err("`run` needs a node and a command, as in `run db cat /etc/hosts`".to_owned());
+        };
+        if !session.scenario.has_commands() {
+            return Err("the nodes of this file have no machines, because it runs no program".to_owned());
+        }
+        if session.scenario.node(node).is_none() {
+            let known = suggestion(node, session.scenario.nodes.iter().map(|it| it.name.as_str()), "nodes");
+            return Err(format!("there is no node `{}`; {known}", name_text(node)));
+        }
+
+        let cluster = &session.cluster;
+        let command = NodeCommand::RunTyped { arguments: arguments.to_vec(), within: RUN_WITHIN };
+        let is_running = cluster.is_running(node);
+        let asked = async {
+            if is_running {
+                cluster.unpaused(node)?.ask(command).await
+            } else {
+                cluster.ask_while_down(node, command).await
+            }
+        };
+        // A fault may pause the node in between.
+        let answer =
+            timeout(RUN_WITHIN * 2, asked).await.map_err(|_| format!("`{node}` has not answered"))?;
+        let Typed { output, failure } = answer.map_err(|error| error.message)?;
+        if failure.is_none() && is_running {
+            self.note_step(
+                begun,
+                format!("run = {{ on = {}, command = {} }}", json!(node), json!(arguments)),
+            );
+        }
+
+        let passed_ms = session.points.now().saturating_sub(begun).as_millis();
+        let time =
+            (session.world == World::Sim && passed_ms > 0).then(|| format!("({passed_ms} ms have passed)"));
+        let lines =
+            output.lines().map(str::to_owned).chain(failure.map(|why| format!("error: {why}"))).chain(time);
+        Ok(Vec::from_iter(lines).join("\n"))
     }
 
     async fn attach_command(&mut self, line: &str, begun: Duration) -> String {

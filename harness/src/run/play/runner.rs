@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use super::stops::Stops;
 use super::upgrade::judge_builds;
-use crate::run::inject::FaultInjector;
+use crate::run::inject::{FaultInjector, time_to_stop};
 use crate::run::observe::Monitor;
 use crate::run::session::{Reached, Session, StepOutcome};
 use crate::run::verdict::timeline::{self, timeline};
@@ -113,13 +113,15 @@ impl ScenarioRunner {
         results.lock().steps_ended.get_or_insert(self.session.points.now());
         self.steps_begun.store(usize::MAX, Relaxed);
         self.injector.over.send_replace(true);
-        let lifted = timeout(STOP_WITHIN, async {
+        let stopping = scenario.nodes.iter().map(|node| time_to_stop(scenario, &node.name)).max();
+        let ends_within = STOP_WITHIN.max(stopping.unwrap_or_default().saturating_mul(2));
+        let lifted = timeout(ends_within, async {
             for nemesis in nemeses {
                 nemesis.join().await;
             }
         });
         if lifted.await.is_err() {
-            let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
+            let message = format!("its faults had not ended {} s after the last step", ends_within.as_secs());
             self.session.find(Finding::failure(Subject::Nemesis, Kind::LastingFaults, message));
         }
         if played.is_err() {

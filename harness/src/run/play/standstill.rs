@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use regatta_node::world::{NodeCommand, NodeHandle};
+use regatta_os::threads::Listing;
 use regatta_scenario::World;
 use regatta_scenario::document::finding::{Kind, Subject};
 use regatta_scenario::document::{Finding, Outcome};
@@ -147,7 +148,7 @@ impl ScenarioRunner {
         (report.exits, report.exits_left_out) = session.exits();
 
         let mut artifacts = tokio.block_on(Artifacts::recorded(session));
-        artifacts.threads = session.cluster.list_threads();
+        artifacts.threads = session.cluster.list_threads(Listing::All);
         let session = self.session.clone();
         artifacts.registries = unless_deadlocked(move || registries(&session)).unwrap_or_default();
         report.artifacts = Some(Box::new(artifacts));

@@ -17,10 +17,10 @@ use tokio::time::{sleep, timeout};
 
 use super::attach;
 use super::runner::ScenarioRunner;
-use super::shutdown::stop;
 use super::upgrade::upgrade;
 use crate::run::inject::WRITE_WITHIN;
 use crate::run::observe::Unmet;
+use crate::run::session::shutdown::stop;
 use crate::run::session::{FaultOrigin, Session, StepError, StepOutcome};
 
 /// A step that is done: its outcome and its reply.

@@ -11,7 +11,7 @@ use regatta_scenario::model::{Build, Target, Tolerance};
 use regatta_text::plural;
 use tokio::time::{sleep, timeout};
 
-use super::shutdown::shut_down_services;
+use crate::run::session::shutdown::shut_down_services;
 use crate::run::session::{Session, StepError};
 use crate::world::Cluster;
 

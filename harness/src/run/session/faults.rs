@@ -241,6 +241,15 @@ impl FaultLog {
         self.faults.lock().misses.entry(name).or_insert((0, why)).0 += 1;
     }
 
+    pub(crate) fn record(&self, key: Key) -> Option<FaultRecord> {
+        self.faults.lock().all.get(&key).cloned()
+    }
+
+    /// Whether a step or a start has undone a fault at a node.
+    pub(crate) fn is_released(&self, key: Key, node: &str) -> bool {
+        self.record(key).is_none_or(|record| !record.is_active() || record.released.contains(node))
+    }
+
     /// By the name of the fault: how many strikes have missed, and why the first did.
     pub(crate) fn misses(&self) -> BTreeMap<String, (u64, String)> {
         self.faults.lock().misses.clone()

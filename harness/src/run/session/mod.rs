@@ -8,6 +8,7 @@ mod moment;
 mod options;
 mod output;
 mod remark;
+pub(super) mod shutdown;
 mod slow_runs;
 mod state;
 mod step;

@@ -54,6 +54,11 @@ impl Moment {
             )),
         }
     }
+
+    pub(crate) fn condition(&self, scenario: &Scenario) -> Option<Condition> {
+        let Self::Condition(text) = self else { return None };
+        Condition::compile(text, &condition_ids(scenario)).ok()
+    }
 }
 
 /// The ids that an expression from outside of the file may use.

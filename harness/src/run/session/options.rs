@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_node::behaviour::Behaviours;
+use regatta_node::image::Images;
 use tokio::sync::watch;
 
 use super::moment::Moment;
@@ -73,6 +74,9 @@ pub struct RunOptions {
     /// Where a simulation of programs says how far it has come, every few seconds of real time.
     #[doc(hidden)]
     pub slow_runs: Option<SlowRuns>,
+    /// The images that runs with these options have found.
+    #[doc(hidden)]
+    pub images: Images,
     /// Becomes `true` when the run has to stop.
     pub stop: Option<watch::Receiver<bool>>,
 }

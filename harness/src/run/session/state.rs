@@ -75,6 +75,8 @@ pub(crate) struct Results {
     pub(crate) commands: BTreeMap<String, Result<(), Finding>>,
     /// When the clients were stopped for those commands. An open operation does not wait any longer from then on.
     pub(crate) clients_stopped: Option<Duration>,
+    /// When the first of those commands failed.
+    pub(crate) audit_failed: Option<Duration>,
     /// Snapshot files that were accepted.
     pub(crate) accepted: Vec<String>,
     /// What checkers add to the folder of the run, by file name.

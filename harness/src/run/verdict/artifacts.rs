@@ -10,6 +10,7 @@ use regatta_node::fault::emulator::Counts;
 use regatta_node::fault::network::Key;
 use regatta_node::history::{EntityHistory, Event, unanswered};
 use regatta_os::files::{CrashedDisks, WriteCounts};
+use regatta_os::threads::Listing;
 use serde::{Deserialize, Serialize};
 
 use crate::run::session::{FaultRecord, Session, StepOutcome, step_at};
@@ -60,10 +61,12 @@ pub(crate) struct Artifacts {
     pub(crate) writes: WriteCounts,
     /// What crashes have left of real files.
     pub(crate) disks: CrashedDisks,
-    /// Where the simulated threads are, if the run may have failed because a node has stopped answering.
+    /// Where the simulated threads of a failed run are: all if a node may have stopped answering, or else those that have waited long.
     pub(crate) threads: String,
-    /// What simulated programs have used of the host, each with its checksum or value.
+    /// The images, and what simulated programs have used of the host, each with its checksum or value.
     pub(crate) dependencies: BTreeMap<String, String>,
+    /// When the first command failed that is an expectation.
+    pub(crate) audit_failed: Option<Duration>,
     /// When the run ended.
     pub(crate) ended: Duration,
 }
@@ -82,9 +85,9 @@ impl Artifacts {
     /// Collects everything but keys and logs. Nodes that have ended show no global names.
     pub(crate) async fn collect(session: &Session) -> Self {
         let recorded = Self::recorded(session).await;
-        // A listing takes a moment, and says nothing about a wrong answer.
-        let is_stuck = session.has_findings() && recorded.may_be_stuck(session);
-        let threads = if is_stuck { session.cluster.list_threads() } else { String::new() };
+        let listing = || if recorded.may_be_stuck(session) { Listing::All } else { Listing::LongWaits };
+        let threads =
+            if session.has_findings() { session.cluster.list_threads(listing()) } else { String::new() };
         Self { registries: registries(session), threads, ..recorded }
     }
 
@@ -104,6 +107,7 @@ impl Artifacts {
         let counts = cluster.counts();
         let (events, forgotten) = shared.recorder.events();
         let with_counts = |(key, record)| (key, record, counts.get(&key).copied().unwrap_or_default());
+        let audit_failed = session.results.lock().audit_failed;
         let files = std::mem::take(&mut session.results.lock().files);
         Self {
             files,
@@ -121,6 +125,7 @@ impl Artifacts {
             datagrams_forgotten,
             written: shared.folders.writes.files(),
             writes: shared.folders.writes.counts(),
+            audit_failed,
             ended,
             ..Self::default()
         }

@@ -87,7 +87,7 @@ fn times_of_faults(session: &Session) -> Vec<Range<Duration>> {
 /// By the label of their program, in order.
 fn lives(session: &Session) -> BTreeMap<String, Vec<Life>> {
     let mut lives: BTreeMap<String, Vec<Life>> = BTreeMap::new();
-    if session.scenario.programs().all(|(_, program)| program.restart.is_none()) {
+    if session.scenario.programs().all(|(_, program)| !session.scenario.may_restart(program)) {
         return lives;
     }
 

@@ -109,7 +109,9 @@ impl Cluster {
         let has_restarted = |node: &NodeHandle| {
             let scenario = &self.context.scenario;
             self.state.lock().launches[&index_of(scenario, &node.name)] > 1
-                || scenario.programs().any(|(it, program)| it.on == node.name && program.restart.is_some())
+                || scenario
+                    .programs()
+                    .any(|(it, program)| it.on == node.name && scenario.may_restart(program))
         };
         let mut nodes = self.nodes();
         nodes
@@ -119,7 +121,7 @@ impl Cluster {
 
     fn has_probes(&self, node: &NodeHandle) -> bool {
         let mut programs = self.context.scenario.programs();
-        programs.any(|(process, program)| process.on == node.name && program.ready.is_some())
+        programs.any(|(process, program)| process.on == node.name && program.is_awaited())
     }
 
     async fn launch<'a>(

@@ -15,6 +15,7 @@ use regatta_node::world::{
     RunUsage, Running, StartError, Task, busy,
 };
 use regatta_os::NodeIndex;
+use regatta_os::threads::Listing;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Build;
 
@@ -169,8 +170,8 @@ impl Cluster {
     }
 
     /// Says what the simulated threads do, and where.
-    pub(crate) fn list_threads(&self) -> String {
-        self.backend.list_threads()
+    pub(crate) fn list_threads(&self, listing: Listing) -> String {
+        self.backend.list_threads(listing)
     }
 
     /// Lets a node carry out a command if it runs. A paused node does so when it goes on, and is not waited for.

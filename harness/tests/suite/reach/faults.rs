@@ -3,7 +3,7 @@
 use super::{Kind, Proof};
 
 /// The name of a fault, the rest of its table, and its symptom.
-const FAULTS: [(&str, &str, &str); 27] = [
+const FAULTS: [(&str, &str, &str); 29] = [
     ("partition", "[['a'], ['b']]", "silence"),
     ("isolate", "'a'", "silence"),
     ("loss", "0.2", "gap"),
@@ -18,6 +18,8 @@ const FAULTS: [(&str, &str, &str); 27] = [
     ("duplicate", "1.0", "twice"),
     ("pause", "'a', hold = '1s', id = 'paused'", "stood-still"),
     ("crash", "'a', hold = '10ms'", "restarted"),
+    ("stop", "'a', hold = '10ms'", "restarted"),
+    ("kill-process", "'a'", "restarted"),
     ("cpu-hog", "'a'", "slowed"),
     ("clock", "'a', offset = '1h'", "clock-jumped"),
     ("rebind", "'b'", "peer-moved"),

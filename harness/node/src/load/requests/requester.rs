@@ -53,11 +53,11 @@ impl LoadStates {
         self.plans.lock().get(id).map(|plan| plan.totals()).unwrap_or_default()
     }
 
-    fn plan(&self, id: &str, given: &HttpRequests) -> Result<Arc<Plan>, LoadError> {
+    fn plan(&self, id: &str, given: &HttpRequests, setup: &Setup) -> Result<Arc<Plan>, LoadError> {
         if let Some(plan) = self.plans.lock().get(id) {
             return Ok(plan.clone());
         }
-        let plan = Arc::new(Plan::new(id, given)?);
+        let plan = Arc::new(Plan::new(id, given, setup.shared.environment())?);
         self.plans.lock().insert(id.to_owned(), plan.clone());
         Ok(plan)
     }
@@ -77,7 +77,7 @@ impl Requester {
         let hindered = Arc::<Mutex<Hindered>>::default();
         let client = match &requests.client {
             RequestClient::Http(given) => {
-                let plan = states.plan(&load.id, given)?;
+                let plan = states.plan(&load.id, given, setup)?;
                 let new = http::Client::new(load, given, requests.timeout, plan, from, setup, &hindered);
                 Client::Http(Box::new(new.await?))
             }

@@ -10,19 +10,25 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{OptionFuture, join3};
+use regatta_os::traced::PROJECT;
 use regatta_text::files;
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpgid};
+use rustix::process::{
+    Pid, Signal, WaitOptions, kill_process, kill_process_group, test_kill_process_group, waitpgid,
+};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::adoption::Adoption;
+use super::image::ImageRoot;
 use super::processes::Processes;
 use super::spent::SpentTime;
 use super::timed_output::TimedOutput;
 use crate::behaviour::Lines;
 use crate::behaviour::Setup;
 use crate::behaviour::machine::{Command, Group, Machine, Spawned, Stdout};
+use crate::image::Defaults;
 use crate::program::files::CommandFiles;
+use crate::world::RunContext;
 
 /// The variables that a command gets from the harness. Others would make a run depend on the shell that has started it.
 const INHERITED: [&str; 3] = ["PATH", "HOME", "LANG"];
@@ -32,7 +38,7 @@ const READ_BYTES: usize = 8 << 10;
 
 /// The namespaces that this process is in.
 #[derive(Debug)]
-struct RealMachine;
+struct RealMachine(Option<ImageRoot>);
 
 pub(super) struct RealGroup {
     pub(super) id: Pid,
@@ -42,8 +48,16 @@ pub(super) struct RealGroup {
 impl Setup {
     /// What runs the commands of its node.
     pub(crate) fn machine(&self) -> &dyn Machine {
-        self.simulated_machine.as_deref().unwrap_or(&RealMachine)
+        static WITHOUT_IMAGE: RealMachine = RealMachine(None);
+        self.own_machine.as_deref().unwrap_or(&WITHOUT_IMAGE)
     }
+}
+
+/// The machine of a node in namespaces, if that node runs an image.
+pub(crate) fn machine_with_image(context: &RunContext, node: &str) -> Option<Arc<dyn Machine>> {
+    context.scenario.images().find(|(of, ..)| *of == node)?;
+    let image = context.shared.folders.root().and_then(|all_data| ImageRoot::read(&all_data, node));
+    Some(Arc::new(RealMachine(Some(image.expect("the harness has written it before it started the node")))))
 }
 
 impl Machine for RealMachine {
@@ -54,7 +68,11 @@ impl Machine for RealMachine {
     ) -> io::Result<Spawned> {
         let mut command = tokio::process::Command::new(&arguments[0]);
         command.args(&arguments[1..]).current_dir(setup.data_path()).process_group(0).env_clear();
-        command.envs(INHERITED.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        if let Some(image) = &self.0 {
+            image.confine(&mut command)?;
+        } else {
+            command.envs(INHERITED.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        }
         command.envs(env.iter().cloned()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let (stdout, history) = match stdout {
             Stdout::Lines(lines) => (Some(lines), None),
@@ -85,7 +103,18 @@ impl Machine for RealMachine {
         Ok(Spawned { exit: spent.add_at(spawned.exit), ..spawned })
     }
 
+    fn image(&self) -> Option<&Defaults> {
+        self.0.as_ref().map(|image| &image.defaults)
+    }
+
+    fn seen(&self, path: PathBuf) -> PathBuf {
+        self.0.as_ref().map(|image| image.seen(&path)).unwrap_or(path)
+    }
+
     fn project(&self) -> io::Result<PathBuf> {
+        if self.0.is_some() {
+            return Ok(PROJECT.into());
+        }
         let project = files::project();
         if project.as_os_str().is_empty() { std::env::current_dir() } else { Ok(project) }
     }
@@ -102,6 +131,17 @@ impl Machine for RealMachine {
 impl Group for RealGroup {
     fn signal(&self, signal: Signal) {
         let _ended = kill_process_group(self.id, signal);
+    }
+
+    fn signal_first(&self, signal: Signal) {
+        // While its group has a member, no other process can have its id.
+        if self.has_processes() {
+            let _ended = kill_process(self.id, signal);
+        }
+    }
+
+    fn kill_one(&self, choice: u64) -> Option<String> {
+        Processes::of_group(self.id).kill_one(choice)
     }
 
     fn pause(&self, paused: bool) {
@@ -139,9 +179,9 @@ impl Group for RealGroup {
 ///
 /// Node.js writes only to stream sockets (`uv_guess_handle` of libuv), which do not keep the time of each write.
 fn node_options(env: &[(OsString, OsString)], setup: &Setup) -> io::Result<OsString> {
-    let script = CommandFiles::open(&setup.shared)?.script_for_node_js()?;
+    let script = setup.machine().seen(CommandFiles::open(&setup.shared)?.script_for_node_js()?);
     let mut options = OsString::from(format!("--require {} ", json!(script.to_string_lossy())));
-    options.extend(env.iter().filter(|(name, _)| name == NODE_OPTIONS).map(|(_, value)| value.as_os_str()));
+    options.extend(env.iter().rfind(|(name, _)| name == NODE_OPTIONS).map(|(_, value)| value.as_os_str()));
     Ok(options)
 }
 

@@ -3,6 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `machine` | starts and signals commands |
+//! | `image` | lets a command enter the image of its node |
 //! | `timed_output` | reads a client's output with the time of each write |
 //! | `processes` | finds and signals the OS processes of a program |
 //! | `spent` | keeps the processor time of programs that have ended |
@@ -10,12 +11,16 @@
 
 mod adoption;
 mod freeze;
+mod image;
 mod machine;
 mod processes;
 mod spent;
 mod timed_output;
 
 pub(super) use freeze::Frozen;
+#[cfg(target_os = "linux")]
+pub(crate) use image::ImageRoot;
+pub(crate) use machine::machine_with_image;
 pub(crate) use processes::memory_kib;
 #[cfg(target_os = "linux")]
 pub(crate) use spent::SpentTime;

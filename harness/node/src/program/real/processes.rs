@@ -70,6 +70,14 @@ impl Processes {
         }
     }
 
+    /// Kills the one that the number chooses, and returns its name.
+    pub(super) fn kill_one(&self, choice: u64) -> Option<String> {
+        let chosen = *self.0.iter().nth(choice.checked_rem(self.0.len() as u64)? as usize)?;
+        let name = fs::read(folder(chosen).join("comm")).ok()?;
+        Self([chosen].into()).signal(Signal::KILL);
+        Some(format!("{} {chosen}", String::from_utf8_lossy(&name).trim_end()))
+    }
+
     pub(super) fn memory_kib(&self) -> u64 {
         self.0.iter().filter_map(|pid| memory_kib(&folder(*pid))).sum()
     }

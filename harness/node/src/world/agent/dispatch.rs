@@ -24,7 +24,7 @@ use crate::behaviour::machine::Machine;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::Network;
 use crate::load::{self, LoadStates, Requester, Slices, SocketCounts, Source};
-use crate::program::{NodePrograms, Probing};
+use crate::program::{NodePrograms, Probing, machine_with_image};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -111,7 +111,7 @@ impl Agent {
         let (name, shared) = (&context.scenario.nodes[index].name, context.shared.clone());
         let setup = Setup {
             workers: platform.workers(),
-            simulated_machine: platform.simulated_machine(),
+            own_machine: platform.simulated_machine().or_else(|| machine_with_image(context, name)),
             ..context.setup(index, starts_before)
         };
         context.behaviours.register_factories(&node, &setup);
@@ -198,6 +198,14 @@ impl Agent {
             }
             NodeCommand::RunFault(attempt) => {
                 reply(Box::pin(attempt.run(&self.context.scenario.command_faults, &self.setup)).await)
+            }
+            NodeCommand::RunTyped { arguments, within } => {
+                reply(Box::pin(self.run_typed(arguments, within)).await.map_err(NodeError::new)?)
+            }
+            NodeCommand::KillProcess { choice } => reply(self.programs.kill_process(choice)),
+            NodeCommand::ExcuseShutdown => {
+                self.programs.excuse_shutdown();
+                reply(())
             }
             NodeCommand::EndClients => {
                 self.context.shared.is_at_rest.store(true, Relaxed);

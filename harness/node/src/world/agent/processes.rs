@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use regatta::cluster::SpawnError;
 use regatta::{ExitReason, Pid, Reference, SendError, SpawnRemote};
-use regatta_scenario::model::{Action, Rule, ScopedName, Spawn};
+use regatta_scenario::model::{Action, CommandLine, Piece, Rule, ScopedName, Spawn, Template};
 use tokio::sync::oneshot;
 
 use super::dispatch::Agent;
 use crate::behaviour::message::{self, Kind};
 use crate::behaviour::{Setup, SpawnArgs};
 use crate::history::EventKind;
-use crate::program::{CommandOf, NoAnswer, run_command};
+use crate::program::{CommandOf, NoAnswer, Typed, run_command, run_typed};
 use crate::world::error::{Cause, NodeError};
 
 impl Agent {
@@ -22,6 +22,10 @@ impl Agent {
         let failed = |error: &dyn Display| {
             NodeError::new(format!("process `{}` did not start: {error}", process.label))
         };
+        if process.program.as_ref().is_some_and(|program| program.runs_once) && self.setup.starts_before > 0 {
+            return Ok(());
+        }
+
         let runtime = self.node.runtime();
         let setup = self.setup_of(&process.label, process.args.as_ref());
         let setup = Setup { mailbox: process.mailbox, ..setup };
@@ -59,6 +63,14 @@ impl Agent {
             return Err(NoAnswer::Broken("the expectation has no command".to_owned()));
         };
         run_command(run, CommandOf::Expectation(index), within, &self.setup).await.map(|it| it.errors)
+    }
+
+    /// Runs a command with the variables of the node's first program, so that a client finds its server.
+    pub(super) async fn run_typed(&self, arguments: Vec<String>, within: Duration) -> Result<Typed, String> {
+        let first = self.context.scenario.programs().find(|(process, _)| process.on == self.setup.node);
+        let env = first.map(|(_, program)| program.command.env.clone()).unwrap_or_default();
+        let arguments = arguments.into_iter().map(|word| Template(vec![Piece::Text(word)])).collect();
+        run_typed(&CommandLine { arguments, env }, within, &self.setup).await
     }
 
     /// Starts a process from a factory.

@@ -8,15 +8,23 @@ use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
-use rustix::fs::{CWD, Mode, OFlags};
-use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, mount, move_mount, open_tree};
+use regatta_os::container::{MountStep, Owner};
+use rustix::fs::{CWD, Mode, OFlags, mkdir};
+use rustix::io::Errno;
+use rustix::mount::{
+    MountFlags, MoveMountFlags, OpenTreeFlags, mount, mount_bind, mount_bind_recursive, move_mount, open_tree,
+};
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, send,
     sendmsg, socket_with,
 };
 use rustix::process::{chdir, getegid, geteuid};
-use rustix::thread::{UnshareFlags, unshare_unsafe};
+use rustix::thread::{
+    CapabilitySet, UnshareFlags, capabilities, configure_capability_in_ambient_set, set_capabilities,
+    unshare_unsafe,
+};
 
+use super::container::ContainerMounts;
 use super::init;
 use super::mounts::{Access, Bind, Mounts};
 
@@ -25,10 +33,13 @@ use super::mounts::{Access, Bind, Mounts};
 const NOBODY: u32 = 65_534;
 /// So many of the settings, at their start, map the user.
 const OF_THE_USER: usize = 3;
+/// Through these parts of `/proc`, root changes the whole machine, even from a user namespace. Some entry points try that.
+const KERNEL_SETTINGS: [&CStr; 7] = [c"acpi", c"bus", c"fs", c"irq", c"scsi", c"sys", c"sysrq-trigger"];
 
 /// All that the new process needs, prepared.
 pub(super) struct Entrance {
     host_name: String,
+    is_root: bool,
     mounts: Mounts,
     /// The files of the kernel that are written, in order, with their texts.
     settings: [(&'static CStr, String); 5],
@@ -39,16 +50,19 @@ pub(super) struct Entrance {
 impl Entrance {
     pub(super) fn new(host_name: &str, mounts: Mounts, control: OwnedFd) -> Self {
         // Without privileges, a namespace can have only the caller's own ids.
-        let inside = |id| if id == 0 { NOBODY } else { id };
-        let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+        let user = geteuid().as_raw();
+        let group = getegid().as_raw();
+        let without_root = |id| if id == 0 { NOBODY } else { id };
+        let own = Owner { user: without_root(user), group: without_root(group) };
+        let inside = mounts.container.as_ref().map_or(own, |container| container.user);
         let settings = [
             (c"/proc/self/setgroups", "deny".to_owned()),
-            (c"/proc/self/uid_map", format!("{} {user} 1", inside(user))),
-            (c"/proc/self/gid_map", format!("{} {group} 1", inside(group))),
+            (c"/proc/self/uid_map", format!("{} {user} 1", inside.user)),
+            (c"/proc/self/gid_map", format!("{} {group} 1", inside.group)),
             (c"/proc/sys/net/ipv4/ip_unprivileged_port_start", "0".to_owned()),
-            (c"/proc/sys/net/ipv4/ping_group_range", format!("{0} {0}", inside(group))),
+            (c"/proc/sys/net/ipv4/ping_group_range", format!("{0} {0}", inside.group)),
         ];
-        Self { host_name: host_name.to_owned(), mounts, settings, control }
+        Self { host_name: host_name.to_owned(), is_root: user == 0, mounts, settings, control }
     }
 
     /// Returns in the second process of the new namespaces. Before an error, it tells the harness what has failed.
@@ -73,12 +87,18 @@ impl Entrance {
             self.did(file.to_str().unwrap_or_default(), write(file, text))?;
         }
         self.did("setting the host name", rustix::system::sethostname(self.host_name.as_bytes()))?;
+        if let Some(container) = &self.mounts.container {
+            self.did("mounting the image", mount_container(container))?;
+        }
         self.mount_files()?;
 
         // SAFETY: as for this function.
         self.did("starting a first process", unsafe { init::leave_waiter() })?;
-        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-        self.did("mounting /proc", mount(c"proc", c"/proc", c"proc", flags, None::<&CStr>))?;
+        self.did("mounting /proc", self.mount_proc(c"/proc"))?;
+        if let Some(container) = &self.mounts.container {
+            self.did("mounting /proc", self.mount_proc(&container.proc))?;
+            self.did("keeping a capability", keep_chroot())?;
+        }
         self.did("handing over its sockets", self.send_sockets(hidden, packets))?;
         // SAFETY: as for this function.
         self.did("starting the node", unsafe { init::leave_init(self.control.as_fd()) })
@@ -96,7 +116,7 @@ impl Entrance {
     }
 
     fn mount_files(&self) -> io::Result<()> {
-        let Mounts { protects_machine, empties_shared_memory, binds, current_folder } = &self.mounts;
+        let Mounts { protects_machine, empties_shared_memory, binds, current_folder, .. } = &self.mounts;
         for bind in binds {
             self.did(&bind.stage, copy_source(bind))?;
         }
@@ -120,6 +140,26 @@ impl Entrance {
         Ok(())
     }
 
+    fn mount_proc(&self, place: &CStr) -> rustix::io::Result<()> {
+        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
+        mount(c"proc", place, c"proc", flags, None::<&CStr>)?;
+        if !self.is_root {
+            return Ok(());
+        }
+
+        let proc = rustix::fs::open(place, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+        let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
+        for name in KERNEL_SETTINGS {
+            let copy = match open_tree(&proc, name, flags) {
+                Err(Errno::NOENT) => continue,
+                copy => copy?,
+            };
+            protect(copy.as_fd(), c"")?;
+            move_mount(&copy, c"", &proc, name, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+        }
+        Ok(())
+    }
+
     /// A socket stays in the network in which it was made, so the harness can use these from outside.
     fn send_sockets(&self, hidden: OwnedFd, packets: OwnedFd) -> rustix::io::Result<()> {
         let own = open(AddressFamily::NETLINK)?;
@@ -137,6 +177,29 @@ impl Entrance {
         }
         Ok(result?)
     }
+}
+
+/// This comes before the other mounts, which hide the run's folder and may hide the cache of images.
+fn mount_container(container: &ContainerMounts) -> rustix::io::Result<()> {
+    chdir(&*container.folder)?;
+    container.steps.iter().try_for_each(|step| match step {
+        MountStep::Folder(path) => mkdir(&**path, Mode::from_raw_mode(0o755)),
+        MountStep::New { kind, target, options } => {
+            mount(&**kind, &**target, &**kind, MountFlags::empty(), &**options)
+        }
+        MountStep::Bind { source, target } => mount_bind(&**source, &**target),
+        MountStep::BindReadOnly { source, target } => {
+            mount_bind_recursive(&**source, &**target).and_then(|()| protect(CWD, target))
+        }
+    })
+}
+
+/// Lets the node's own process take its commands into the container.
+fn keep_chroot() -> rustix::io::Result<()> {
+    let mut sets = capabilities(None)?;
+    sets.inheritable = CapabilitySet::SYS_CHROOT;
+    set_capabilities(None, sets)?;
+    configure_capability_in_ambient_set(CapabilitySet::SYS_CHROOT, true)
 }
 
 fn open(family: AddressFamily) -> rustix::io::Result<OwnedFd> {

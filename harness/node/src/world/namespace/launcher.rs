@@ -15,6 +15,7 @@ use regatta_scenario::Scenario;
 use regatta_scenario::document::VIEW_VARIABLE;
 use regatta_scenario::model::Action;
 
+use super::container::ContainerMounts;
 use super::folder::RunFolder;
 use super::interface::address_of;
 use super::machine::{Machine, Role};
@@ -22,6 +23,7 @@ use super::mounts::Mounts;
 use super::switch::Switch;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
+use crate::image::NodeImages;
 use crate::program::SpentTime;
 use crate::world::backend::{Boxed, Capture, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
@@ -40,6 +42,7 @@ pub struct NamespaceLauncher {
     scenario: Arc<Scenario>,
     switch: Arc<Switch>,
     shared: SharedPaths,
+    images: NodeImages,
     /// The data folders, and the entries of `shared_paths`.
     writable: BTreeSet<PathBuf>,
     /// In the base of a gate: the files that the nodes see in the place of the working tree.
@@ -51,7 +54,7 @@ pub struct NamespaceLauncher {
 
 impl NamespaceLauncher {
     /// Prepares a run. It has to be [closed](Self::close).
-    pub fn open(scenario: Arc<Scenario>, seed: u64) -> io::Result<Self> {
+    pub fn open(scenario: Arc<Scenario>, images: NodeImages, seed: u64) -> io::Result<Self> {
         let folder = RunFolder::new(&shared_paths::hosts(&scenario, address_of))?;
         let replaced: Vec<(PathBuf, PathBuf)> = match std::env::var_os(VIEW_VARIABLE) {
             Some(file) => serde_json::from_slice(&std::fs::read(file)?)?,
@@ -65,6 +68,7 @@ impl NamespaceLauncher {
             scenario,
             switch: Switch::start(seed)?,
             shared,
+            images,
             writable,
             replaced,
             machines: Mutex::default(),
@@ -136,7 +140,13 @@ impl NamespaceLauncher {
             let mounts = Mounts::prepare(folder, name, &shared.visible, &self.writable, &self.replaced)
                 .and_then(|mounts| mounts.with_network(folder, name, address_of(index)))
                 .map_err(|error| io::Error::other(format!("making a /tmp and a /run fails: {error}")))?;
-            (mounts, SpentTime::of(&folder.data(), name))
+            let container = self.images.get(name).map(|image| {
+                let hosts = shared_paths::hosts(&self.scenario, address_of);
+                ContainerMounts::prepare(image, &folder.data(), name, address_of(index), &hosts).map_err(
+                    |error| io::Error::other(format!("preparing the image of `{name}` fails: {error}")),
+                )
+            });
+            (Mounts { container: container.transpose()?, ..mounts }, SpentTime::of(&folder.data(), name))
         };
         Machine::start(
             command,

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `folder` | the run's folder, and those that killed runs have left |
 //! | `mounts` | what a node sees of the machine's files, and what it may change |
+//! | `container` | the same for a node that runs an image |
 //! | `enter`, `init` | what runs between `fork` and `exec` |
 //! | `interface` | the node's address, and the switch's end of its cable |
 //! | `packet`, `switch` | reads packets; passes, delays or drops them |
@@ -24,6 +25,7 @@
 //! | `build` | builds the base of a gate, with the files of a node |
 
 mod build;
+mod container;
 mod enter;
 mod folder;
 mod init;

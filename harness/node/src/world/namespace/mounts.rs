@@ -12,6 +12,7 @@ use std::{env, fs, io};
 use regatta_os::interface::write_descriptions;
 use regatta_os::mounts::{SHARED_MEMORY, Visible, real, remove_tree};
 
+use super::container::ContainerMounts;
 use super::folder::RunFolder;
 
 /// The mounts for one start of a node.
@@ -23,6 +24,8 @@ pub(super) struct Mounts {
     /// In the order in which they are made.
     pub(super) binds: Vec<Bind>,
     pub(super) current_folder: CString,
+    /// What its commands see in place of all that, if the node runs an image.
+    pub(super) container: Option<ContainerMounts>,
 }
 
 /// Makes a file or a folder of the machine appear at a place.
@@ -86,6 +89,7 @@ impl Mounts {
             empties_shared_memory: !shares_memory && shared_memory.is_dir(),
             binds,
             current_folder: text(&env::current_dir()?)?,
+            container: None,
         })
     }
 
@@ -116,6 +120,6 @@ impl Bind {
     }
 }
 
-fn text(path: &Path) -> io::Result<CString> {
+pub(super) fn text(path: &Path) -> io::Result<CString> {
     Ok(CString::new(path.as_os_str().as_bytes())?)
 }

@@ -63,7 +63,7 @@ pub struct ProcessBackend {
 impl ProcessBackend {
     /// A backend whose nodes are `programs`, which `launcher` starts.
     pub fn new(context: Arc<RunContext>, launcher: Arc<dyn Launcher>, programs: Programs) -> Self {
-        context.shared.set_hosts(&context.scenario, |node| launcher.first_ip(node));
+        context.shared.prepare(&context.scenario, |node| launcher.first_ip(node));
         Self { context, programs, launcher, nodes: Arc::default() }
     }
 

@@ -191,7 +191,7 @@ fn start(
     });
     context.shared.folders.set_root(spec.data);
     if spec.ips.len() == context.scenario.nodes.len() {
-        context.shared.set_hosts(&context.scenario, |node| spec.ips[node]);
+        context.shared.prepare(&context.scenario, |node| spec.ips[node]);
     }
     if spec.have_fault_points_ended {
         context.shared.instruments.end_fault_points();

@@ -22,7 +22,7 @@ pub(super) fn subnet_of(scenario: &Scenario) -> Subnet {
 
 pub(super) fn add_hosts(sim: &Sim, scenario: &Scenario, shared: &SharedState) {
     let subnet = subnet_of(scenario);
-    shared.set_hosts(scenario, |node| subnet.address_of(node).into());
+    shared.prepare(scenario, |node| subnet.address_of(node).into());
     sim.network.lock().subnet = subnet;
     sim.system.with_sockets(|sockets| {
         sockets.stack.hosts.subnet = subnet;

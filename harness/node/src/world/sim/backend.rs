@@ -15,6 +15,7 @@ use regatta_os::NodeIndex;
 use regatta_os::files::Crash;
 use regatta_os::linked::start::Start;
 use regatta_os::linked::{Escape, HAS_SOCKETS};
+use regatta_os::threads::Listing;
 use regatta_scenario::model::{ProcessOrder, TaskOrder, Tcp, TcpChunks};
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
@@ -180,8 +181,8 @@ impl Backend for SimBackend {
         self.sim.settle_threads();
     }
 
-    fn list_threads(&self) -> String {
-        self.sim.list_threads()
+    fn list_threads(&self, listing: Listing) -> String {
+        self.sim.list_threads(listing)
     }
 
     fn set_network(&self, network: &Network) -> bool {

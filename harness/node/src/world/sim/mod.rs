@@ -39,6 +39,6 @@ mod timer;
 mod workers;
 
 pub use backend::SimBackend;
-pub use programs::{SetUps, SimPrograms};
+pub use programs::{Prepared, SetUps, SimPrograms};
 pub use simulation::Sim;
 pub use timer::SimClock;

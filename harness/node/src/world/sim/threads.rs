@@ -8,7 +8,7 @@ use regatta_os::linked::threads::{
     Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot,
 };
 use regatta_os::linked::{probe_for_spin_lock, real};
-use regatta_os::threads::{Preemption, Threads};
+use regatta_os::threads::{Awaited, Listing, Preemption, Threads};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::TaskOrder;
 use regatta_scenario::random::Random;
@@ -141,8 +141,14 @@ impl Sim {
     }
 
     /// Says what the threads of the running nodes do, and where.
-    pub(super) fn list_threads(&self) -> String {
-        self.threads.get().map(|threads| real(|| threads.all.list())).unwrap_or_default()
+    pub(super) fn list_threads(&self, listing: Listing) -> String {
+        let Some(threads) = self.threads.get() else { return String::new() };
+        // The watchdog asks too, while the simulation may be stuck within the tracer or the sockets.
+        let awaited = runs_simulation().then(|| Awaited {
+            sockets: self.system.with_sockets(|sockets| sockets.awaited()),
+            calls: self.programs().map(|programs| programs.tracer().awaited_calls()).unwrap_or_default(),
+        });
+        real(|| threads.all.list(listing, &awaited.unwrap_or_default(), self.now_ns()))
     }
 }
 

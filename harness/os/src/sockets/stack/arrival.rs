@@ -85,6 +85,7 @@ impl Stack {
             connection: Connection::open(self.now_ns, id.0, Some(syn)).chunked(self.chunks.as_mut()),
             peer: packet.from,
             peer_host: packet.from_host,
+            peer_crashed_ns: None,
             listener: Some(listener),
             timer_ns: None,
             is_connecting: false,

@@ -1,10 +1,11 @@
-//! The sockets of a host, as the tables in `/proc/net` list them.
+//! The sockets of a host, as the tables in `/proc/net` list them, and their peers, as a report names them.
 
 use std::net::SocketAddr;
 
 use super::{Role, SocketId, Stack};
 use crate::sockets::options::SocketKind;
 use crate::sockets::tcp::LinuxState;
+use crate::threads::Peer;
 
 pub(crate) struct Listed {
     pub(crate) id: SocketId,
@@ -17,6 +18,21 @@ pub(crate) struct Listed {
 }
 
 impl Stack {
+    /// The other end of each connection that is open in both directions, or is being opened.
+    pub(in crate::sockets) fn peers(&self) -> impl Iterator<Item = (SocketId, Peer)> {
+        self.sockets.iter().filter_map(|(id, socket)| {
+            let Role::Stream(stream) = &socket.role else { return None };
+            let is_open =
+                matches!(stream.connection.linux_state(), LinuxState::Established | LinuxState::SynSent);
+            let node = self.hosts.name(stream.peer_host).filter(|_| is_open)?.to_owned();
+            Some((*id, Peer { node, port: stream.peer.port(), crashed_ns: stream.peer_crashed_ns }))
+        })
+    }
+
+    pub(in crate::sockets) fn listeners(&self) -> impl Iterator<Item = SocketId> {
+        self.sockets.iter().filter(|(_, it)| matches!(it.role, Role::Listener { .. })).map(|(id, _)| *id)
+    }
+
     /// Linux leaves out a socket without a port, and one of TCP that neither listens nor has a connection.
     pub(crate) fn list(&self, kind: SocketKind) -> Vec<Listed> {
         let of_kind = self.sockets.iter().filter(|(_, socket)| socket.kind == kind);

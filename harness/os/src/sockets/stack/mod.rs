@@ -110,6 +110,8 @@ struct Stream {
     connection: Connection,
     peer: SocketAddr,
     peer_host: NodeIndex,
+    /// When that host first lost its power after the connection was made.
+    peer_crashed_ns: Option<u64>,
     /// Until it is accepted.
     listener: Option<SocketId>,
     /// The earliest timer that the simulation has for it.
@@ -209,6 +211,7 @@ impl Stack {
             connection,
             peer: to,
             peer_host: to_host,
+            peer_crashed_ns: None,
             listener: None,
             timer_ns: None,
             is_connecting: true,
@@ -476,6 +479,13 @@ impl Stack {
         self.sockets.retain(|_, socket| socket.kind.host != host);
         self.ports.retain(|(of, ..), _| *of != host);
         self.connections.retain(|(of, ..), _| *of != host);
+        for socket in self.sockets.values_mut() {
+            if let Role::Stream(stream) = &mut socket.role
+                && stream.peer_host == host
+            {
+                stream.peer_crashed_ns.get_or_insert(self.now_ns);
+            }
+        }
     }
 
     pub fn handle_timeout(&mut self, id: SocketId) {

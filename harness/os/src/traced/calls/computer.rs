@@ -17,8 +17,6 @@ pub(super) const RULES: &[Rule] = rules![
     SYS_mincore(Hex, Size, Hex) => mincore,
     // As on a processor that cannot trap `cpuid`. The trap is the tracer's.
     SYS_arch_prctl(Flags) if Only::OneOf(0, &[ARCH_SET_CPUID as u32]) => |_, _| Err(Errno::NODEV),
-    // The groups of the real user have no ids in a machine.
-    SYS_getgroups(Int, Hex) => |call, _| if call.int(0) < 0 { Err(Errno::INVAL) } else { Ok(Next::Done(0)) },
 ];
 
 fn getrandom(call: &mut Call<'_>, _: &mut Parts) -> Outcome {

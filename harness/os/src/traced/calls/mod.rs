@@ -10,6 +10,7 @@
 //! | `timers` | those that ask for a signal at a time |
 //! | `computer` | those that would show the real computer: its memory, its load and its chance |
 //! | `scheduling` | those on cores and priorities |
+//! | `users` | those on users, groups and capabilities |
 //! | `refused` | those that are not modelled |
 
 mod clocks;
@@ -21,6 +22,7 @@ mod scheduling;
 mod signals;
 mod system_v;
 mod timers;
+mod users;
 
 use std::ffi::c_long;
 
@@ -29,6 +31,7 @@ pub(super) use self::computer::RESIDENT_KIB;
 pub(super) use self::futexes::Futexes;
 pub(super) use self::scheduling::Scheduling;
 pub(super) use self::timers::Timers;
+pub(super) use self::users::Credentials;
 use super::Rule;
 
 pub(super) const RULES: &[&[Rule]] = &[
@@ -42,6 +45,7 @@ pub(super) const RULES: &[&[Rule]] = &[
     signals::RULES,
     system_v::RULES,
     timers::RULES,
+    users::RULES,
 ];
 
 /// These never block, wake no other thread, and give the same answer in each run.
@@ -72,23 +76,6 @@ pub(super) const PASSED: &[c_long] = &[
     libc::SYS_setpgid,
     libc::SYS_getsid,
     libc::SYS_setsid,
-    libc::SYS_getuid,
-    libc::SYS_geteuid,
-    libc::SYS_getresuid,
-    libc::SYS_getgid,
-    libc::SYS_getegid,
-    libc::SYS_getresgid,
-    libc::SYS_setuid,
-    libc::SYS_setreuid,
-    libc::SYS_setresuid,
-    libc::SYS_setfsuid,
-    libc::SYS_setgid,
-    libc::SYS_setregid,
-    libc::SYS_setresgid,
-    libc::SYS_setfsgid,
-    libc::SYS_setgroups,
-    libc::SYS_capget,
-    libc::SYS_capset,
     libc::SYS_shmget,
     libc::SYS_semget,
     libc::SYS_msgget,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::computer::write_usage;
-use super::time_of_calls;
+use super::{time_of_calls, users};
 use crate::threads::{Reason, ThreadId};
 use crate::traced::host::{SignalInfo, Stop};
 use crate::traced::tracer::Place;
@@ -60,6 +60,7 @@ fn clone(call: &mut Call<'_>, parts: &mut Parts, flags: i32) -> Outcome {
             call.process(child).threads[0]
         };
         call.thread_mut(new).scheduling = call.caller().scheduling;
+        call.thread_mut(new).credentials = call.credentials().clone();
         if has(libc::CLONE_CHILD_CLEARTID) {
             call.thread_mut(new).clear_at_exit = arguments[3];
         }
@@ -192,7 +193,8 @@ fn prctl(call: &mut Call<'_>, _: &mut Parts) -> Outcome {
         libc::PR_GET_TSC => call.memory.write(value, &libc::PR_TSC_ENABLE)?,
         libc::PR_SET_TSC if value == libc::PR_TSC_ENABLE as u64 => {}
         // A filter of the program's own would also judge the calls that the tracer adds.
-        _ => return Err(Errno::INVAL),
+        libc::PR_SET_DUMPABLE | libc::PR_SET_TSC | libc::PR_SET_SECCOMP => return Err(Errno::INVAL),
+        _ => return users::control(call),
     }
     Ok(Next::Done(0))
 }
@@ -212,6 +214,11 @@ const WATCHED_SETTINGS: &[u32] = &[
     libc::PR_GET_TSC as u32,
     libc::PR_SET_TSC as u32,
     libc::PR_SET_SECCOMP as u32,
+    libc::PR_GET_KEEPCAPS as u32,
+    libc::PR_SET_KEEPCAPS as u32,
+    libc::PR_SET_SECUREBITS as u32,
+    libc::PR_CAPBSET_DROP as u32,
+    libc::PR_CAP_AMBIENT as u32,
 ];
 /// In real time. An `execve` takes a few times as long.
 const EXECUTE_LOOK_EVERY: Duration = Duration::from_micros(100);

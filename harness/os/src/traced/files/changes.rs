@@ -11,10 +11,10 @@ use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
 
 use super::paths::{LastLink, path_of};
-use super::{Disks, errno, general, is_temporary, waits};
+use super::{Disks, errno, general, is_temporary, layout, owners, waits};
 use crate::files::decode::Arguments;
 use crate::files::{self, At, Inode, Storing, Subject};
-use crate::traced::{Call, Next, Outcome, Parts};
+use crate::traced::{Call, DATA, Next, Outcome, Parts};
 
 /// Finds what the arguments of a program's call stand for, and holds that while the model uses it.
 struct Reached<'a, 'call> {
@@ -54,30 +54,29 @@ pub(super) fn change(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     waits::finish(call, disks, made)
 }
 
-/// `chmod`, `chown`, `setxattr` and their relatives. Only the time of the change is not left to the kernel.
+/// `chmod`, `setxattr` and their relatives. Only the time of the change is not left to the kernel.
 pub(super) fn attribute(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     call.perform()?;
 
-    let (number, [a, b, _, d, e, _]) = general(call);
     let caller = parts.files.caller(call);
     let reached = Reached::new(call, &parts.files);
-    let here = libc::AT_FDCWD.into();
-    let named = match number {
-        libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_fsetxattr | libc::SYS_fremovexattr => {
-            reached.touch(a, 0, 0)
-        }
-        libc::SYS_lchown | libc::SYS_lsetxattr | libc::SYS_lremovexattr => {
-            reached.touch(here, a, libc::AT_SYMLINK_NOFOLLOW)
-        }
-        libc::SYS_fchmodat => reached.touch(a, b, 0),
-        libc::SYS_fchmodat2 => reached.touch(a, b, d as i32),
-        libc::SYS_fchownat => reached.touch(a, b, e as i32),
-        _ => reached.touch(here, a, 0),
-    };
-    if let Some(files::Call::Touch { file, follows_link }) = named {
-        caller.changes_attribute(&Subject::at(file, follows_link), None);
+    if let Ok(file) = reached.with_attribute() {
+        caller.changes_attribute(&file, None);
     }
     Ok(Next::Done(0))
+}
+
+/// `chown` and its relatives.
+pub(super) fn owner(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
+    if layout(call).container.is_none() {
+        return attribute(call, parts);
+    }
+    let first = if call.number == libc::SYS_fchownat { 2 } else { 1 };
+    let ids = [first, first + 1].map(|index| call.arguments[index] as u32);
+
+    let reached = Reached::new(call, &parts.files);
+    let file = reached.with_attribute()?;
+    owners::change(&reached.call.borrow(), &parts.files, &file, ids).map(|()| Next::Done(0))
 }
 
 /// What a call of the family of `utime` has set, which the kernel has accepted. Each begins its times with that of access.
@@ -119,12 +118,19 @@ pub(super) fn sync(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     }
 
     let caller = disks.caller(call);
-    if disks.files.are_followed
+    let container = layout(call).container.as_ref();
+    if (disks.files.are_followed || container.is_some())
         && [libc::SYS_fsync, libc::SYS_fdatasync].contains(&call.number)
         && let Ok(path) = path_of(call, call.int(0).into())
-        && is_temporary(call, &path)
     {
-        caller.note_storing(Storing::SyncsTemporary(&path));
+        if is_temporary(call, &path) {
+            caller.note_storing(Storing::SyncsTemporary(&path));
+        } else if container.is_some_and(|it| !it.is_in_volume(&path))
+            // No program expects `/run` to last.
+            && ![DATA, "/run", "/var/run"].iter().any(|folder| path.starts_with(folder))
+        {
+            caller.note_storing(Storing::SyncsContainer(&path));
+        }
     }
 
     let reached = Reached::new(call, disks);
@@ -199,6 +205,28 @@ impl<'a, 'call> Reached<'a, 'call> {
             _ => files::Call::decode(number, arguments, self),
         };
         decoded.ok_or_else(|| self.error.get())
+    }
+
+    /// The file of which the call changes an attribute.
+    fn with_attribute(&self) -> Result<Subject, Errno> {
+        let (number, [a, b, _, d, e, _]) = general(&self.call.borrow());
+        let here = libc::AT_FDCWD.into();
+        let named = match number {
+            libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_fsetxattr | libc::SYS_fremovexattr => {
+                self.touch(a, 0, 0)
+            }
+            libc::SYS_lchown | libc::SYS_lsetxattr | libc::SYS_lremovexattr => {
+                self.touch(here, a, libc::AT_SYMLINK_NOFOLLOW)
+            }
+            libc::SYS_fchmodat => self.touch(a, b, 0),
+            libc::SYS_fchmodat2 => self.touch(a, b, d as i32),
+            libc::SYS_fchownat => self.touch(a, b, e as i32),
+            _ => self.touch(here, a, 0),
+        };
+        match named {
+            Some(files::Call::Touch { file, follows_link }) => Ok(Subject::at(file, follows_link)),
+            _ => Err(self.error.get()),
+        }
     }
 
     fn touch(&self, folder: c_long, path: c_long, flags: i32) -> Option<files::Call<'_>> {

@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use super::paths::{is_hidden, path_of};
 use super::status::within_bound;
-use super::wall_time;
+use super::{layout, wall_time};
 use crate::files::Inode;
 use crate::traced::{Call, Next, Outcome, PROJECT, Parts};
 
@@ -46,7 +46,7 @@ pub(super) fn list(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let mut entries = entries?;
     entries.retain(|entry| entry.position >= start);
     let path = path_of(call, call.int(0).into())?;
-    if path.starts_with(PROJECT) {
+    if layout(call).without_image(&path).is_some_and(|it| it.starts_with(PROJECT)) {
         entries.retain(|entry| !is_hidden(call, &path.join(OsStr::from_bytes(entry.name.as_bytes()))));
     }
     entries.sort_unstable_by(|one, other| (one.position, &one.name).cmp(&(other.position, &other.name)));

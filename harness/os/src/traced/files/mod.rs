@@ -16,6 +16,7 @@
 //! | `changes` | follows changes of names, lengths and times, syncs and mappings |
 //! | `waits` | lets a sync take its time, and a fault strike at a write |
 //! | `status`, `listing` | answer `stat`, `statfs` and `getdents64` |
+//! | `owners` | keeps the owners of a container's files |
 //! | `locks` | waits for the locks of files |
 
 mod changes;
@@ -23,6 +24,7 @@ mod inode_texts;
 mod listing;
 mod locks;
 mod open;
+mod owners;
 mod paths;
 mod root;
 mod rules;
@@ -48,7 +50,7 @@ pub(crate) use self::transfer::write_bytes;
 use crate::files::decode::in_general_form;
 use crate::files::{Files, TracedCaller, unfollowed};
 use crate::mounts::TMP;
-use crate::traced::{Call, Kernel, MachineId, Puppet};
+use crate::traced::{Call, Kernel, Layout, MachineId, Puppet};
 
 /// The files of all machines of a run.
 pub(crate) struct Disks {
@@ -82,6 +84,7 @@ impl Disks {
             files: self.files.clone(),
             node: call.spec(call.machine).name.to_string(),
             thread: call.host_tid(),
+            owner: call.credentials().owner(),
             now: wall_time(call),
             is_announced: call.has_waited(),
         }
@@ -90,7 +93,12 @@ impl Disks {
 
 /// Whether a resolved path is in the machine's own `/tmp`.
 fn is_temporary(call: &Call<'_>, path: &Path) -> bool {
-    path.starts_with(TMP) && !call.spec(call.machine).layout.writable.iter().any(|it| path.starts_with(it))
+    let Layout { writable, container, .. } = layout(call);
+    path.starts_with(TMP) && container.is_none() && !writable.iter().any(|it| path.starts_with(it))
+}
+
+fn layout<'a>(call: &'a Call<'_>) -> &'a Layout {
+    &call.spec(call.machine).layout
 }
 
 fn wall_time(call: &Call<'_>) -> SystemTime {

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, Stat, readlinkat, statat};
 use rustix::io::Errno;
 
-use super::Disks;
 use super::root::Root;
+use super::{Disks, layout};
 use crate::files::{At, unfollowed};
 use crate::traced::{Call, Layout, PROJECT};
 
@@ -46,7 +46,7 @@ impl Disks {
             return Err(Errno::NOENT);
         }
         if !path.starts_with(&self.root(call).data) || path.iter().any(|name| name == "..") {
-            self.files.note_named(&path);
+            layout(call).without_image(&path).inspect(|path| self.files.note_named(path));
         }
         Ok(Some(path))
     }
@@ -129,8 +129,9 @@ pub(super) fn path_of(call: &Call<'_>, descriptor: c_long) -> Result<PathBuf, Er
 ///
 /// That is Python's cache for the project's own scripts, and the folders of stored runs.
 pub(super) fn is_hidden(call: &Call<'_>, path: &Path) -> bool {
+    let Some(path) = layout(call).without_image(path) else { return false };
     let Ok(within) = path.strip_prefix(PROJECT) else { return false };
-    let Layout { project, writable, .. } = &call.spec(call.machine).layout;
+    let Layout { project, writable, .. } = layout(call);
     let has = |name: &str| within.iter().any(|it| it == name);
     let has_only_runs = |folder: PathBuf| {
         let entries = unfollowed(|| fs::read_dir(&folder).map(|all| Vec::from_iter(all.flatten())));
@@ -146,7 +147,8 @@ pub(super) fn is_hidden(call: &Call<'_>, path: &Path) -> bool {
 /// Whether a path is in the project, by either name of that, and no part of an installation of Python. The caches of those hold
 /// the times of their files.
 fn is_in_checkout(call: &Call<'_>, path: &Path) -> bool {
-    let project = &call.spec(call.machine).layout.project;
+    let Some(path) = layout(call).without_image(path) else { return false };
+    let project = &layout(call).project;
     let within =
         path.strip_prefix(PROJECT).ok().or_else(|| project.parent().and(path.strip_prefix(project).ok()));
     let is_of_python = |name: &OsStr| name == "site-packages" || name.as_bytes().starts_with(b"python3.");

@@ -1,13 +1,15 @@
 //! Mounts the files of a machine.
 //!
 //! Its root is a new tmpfs, so the data folders and the project have the same paths in each run. The host's folders appear in it
-//! read-only, because a run must not change what the next run sees.
+//! read-only, because a run must not change what the next run sees. A node that runs an image gets a
+//! [container](crate::container) instead.
 
 use std::cell::OnceCell;
-use std::ffi::c_long;
+use std::ffi::{CString, OsStr, c_long};
 use std::fs::{self, File};
 use std::io;
 use std::net::Ipv4Addr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
@@ -15,20 +17,14 @@ use regatta_text::name_text;
 
 use super::paths::below_root;
 use super::system_files;
+use crate::container::{Container, MountStep, Site};
 use crate::files::Files;
 use crate::interface::write_descriptions;
-use crate::mounts::{RUN, SHARED_MEMORY, TMP, own_run, own_tmp, real, remove_tree};
+use crate::mounts::{DEVICE_LINKS, DEVICES, RUN, SHARED_MEMORY, TMP, own_run, own_tmp, real, remove_tree};
 use crate::traced::{Argument, DATA, Layout, MACHINES, MEMORY_BYTES, MachineSpec, PROJECT, Puppet, bytes_of};
 
 /// The folders at the top that do not come from the host.
 const OWN: [&str; 6] = ["/dev", "/proc", "/regatta", "/sys", RUN, TMP];
-const DEVICES: [&str; 6] = ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
-const LINKS: [(&str, &str); 4] = [
-    ("/dev/fd", "/proc/self/fd"),
-    ("/dev/stdin", "/proc/self/fd/0"),
-    ("/dev/stdout", "/proc/self/fd/1"),
-    ("/dev/stderr", "/proc/self/fd/2"),
-];
 /// Holds the files that are mounted over those of `/etc`.
 const SETTINGS: &str = "/regatta/etc";
 
@@ -63,11 +59,12 @@ struct Builder<'a> {
 impl Root {
     /// `init` has all capabilities in its new namespaces.
     pub(super) fn mount(
-        MachineSpec { layout, name: host_name, .. }: &MachineSpec,
+        spec: &MachineSpec,
         address: Ipv4Addr,
         files: &Files,
         init: &mut Puppet,
     ) -> io::Result<Self> {
+        let MachineSpec { layout, name: host_name, .. } = spec;
         let own_data = fs::canonicalize(&layout.data)?;
         let (all_data, node) =
             own_data.parent().zip(own_data.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
@@ -79,15 +76,22 @@ impl Root {
             remove_tree(&own_tmp(&machine))?;
         }
 
-        let mut builder = Builder::new(init, machine.join("root"))?;
-        builder.add_host(&layout.project)?;
-        builder.add_system_files(host_name, &layout.hosts)?;
-        write_descriptions(&builder.for_tracer("/sys/class/net"), address)?;
-        builder.protect("/")?;
-        builder.add_own_folders(layout, all_data, &machine)?;
-        builder.add_writable(layout)?;
-        builder.replace_settings()?;
-        builder.enter(&data)?;
+        let site = Site { data: &own_data, machine: &machine, project: &layout.project };
+        let mut builder = Builder::new(init, site.root())?;
+        if let Some(container) = &layout.container {
+            prepare_container(container, &site, spec, address, files)?;
+            builder.add_container(container, &site)?;
+            builder.enter(&container.workdir)?;
+        } else {
+            builder.add_host(&layout.project)?;
+            builder.add_system_files(host_name, &layout.hosts)?;
+            write_sys(&builder.for_tracer("/sys"), address)?;
+            builder.protect("/")?;
+            builder.add_own_folders(layout, all_data, &machine)?;
+            builder.add_writable(layout)?;
+            builder.replace_settings()?;
+            builder.enter(&data)?;
+        }
 
         let root = PathBuf::from(format!("/proc/{}/root", init.host_pid()));
         let device = |path: &str| fs::metadata(root.join(below_root(path.as_ref()))).map(|it| it.dev());
@@ -97,8 +101,11 @@ impl Root {
             shared_memory: device(SHARED_MEMORY)?,
             data: device(DATA)?,
         };
+        let places = layout.container.iter().flat_map(|it| it.folders()).map(|(_, place)| below_root(place));
+        let overlays = places.map(|place| fs::metadata(root.join(place))).collect::<io::Result<Vec<_>>>()?;
         // An earlier machine may have had the numbers of the new file systems.
         files.show(|shown| {
+            overlays.iter().for_each(|overlay| shown.forget_device(overlay.dev()));
             shown.forget_device(devices.root);
             shown.add_device(devices.proc);
             shown.add_device(devices.shared_memory);
@@ -120,17 +127,46 @@ impl<'a> Builder<'a> {
         let mut builder = Self { init, stage };
         let private = [0.into(), "/".into(), 0.into(), (libc::MS_REC | libc::MS_PRIVATE).into(), 0.into()];
         builder.call("/", libc::SYS_mount, &private)?;
-        builder.mount_new("tmpfs", "/", "mode=755")?;
-        // It lies within folders that are about to be mounted into it, and must not be copied with those.
-        builder.mount("", "/", libc::MS_UNBINDABLE)?;
-
-        for folder in OWN.into_iter().chain([DATA, PROJECT, SETTINGS, SHARED_MEMORY]) {
-            fs::create_dir(builder.for_tracer(folder))?;
-        }
         Ok(builder)
     }
 
+    fn add_container(&mut self, container: &Container, site: &Site<'_>) -> io::Result<()> {
+        fn path(text: &CString) -> &Path {
+            Path::new(OsStr::from_bytes(text.as_bytes()))
+        }
+
+        self.call(site.machine, libc::SYS_chdir, &[site.machine.into()])?;
+        for step in &container.mounts(site)? {
+            let (source, target, flags, options) = match step {
+                MountStep::Folder(folder) => {
+                    self.call(path(folder), libc::SYS_mkdir, &[path(folder).into(), 0o755.into()])?;
+                    continue;
+                }
+                MountStep::New { kind, target, options } => (kind, target, 0, path(options)),
+                MountStep::Bind { source, target } => (source, target, libc::MS_BIND, Path::new("")),
+                MountStep::BindReadOnly { source, target } => {
+                    (source, target, libc::MS_BIND | libc::MS_REC, Path::new(""))
+                }
+            };
+            // A new file system has its kind as its source, and a bind ignores the kind.
+            let [source, target] = [source, target].map(path);
+            let arguments = [source.into(), target.into(), source.into(), flags.into(), options.into()];
+            self.call(target, libc::SYS_mount, &arguments)?;
+            if matches!(step, MountStep::BindReadOnly { .. }) {
+                self.protect_for_init(target)?;
+            }
+        }
+        self.mount_new("proc", "/proc", "")
+    }
+
     fn add_host(&mut self, project: &Path) -> io::Result<()> {
+        self.mount_new("tmpfs", "/", "mode=755")?;
+        // It lies within folders that are about to be mounted into it, and must not be copied with those.
+        self.mount("", "/", libc::MS_UNBINDABLE)?;
+        for folder in OWN.into_iter().chain([DATA, PROJECT, SETTINGS, SHARED_MEMORY]) {
+            fs::create_dir(self.for_tracer(folder))?;
+        }
+
         for entry in fs::read_dir("/")? {
             let path = entry?.path();
             if OWN.iter().any(|own| path == Path::new(own)) {
@@ -151,15 +187,10 @@ impl<'a> Builder<'a> {
             File::create_new(self.for_tracer(device))?;
             self.bind(device, device)?;
         }
-        LINKS.into_iter().try_for_each(|(link, target)| symlink(target, self.for_tracer(link)))?;
+        DEVICE_LINKS.into_iter().try_for_each(|(link, target)| symlink(target, self.for_tracer(link)))?;
 
         for (name, text) in system_files::in_etc(host_name, hosts) {
             fs::write(self.for_tracer(SETTINGS).join(name), text)?;
-        }
-        for (name, text) in system_files::in_sys() {
-            let path = self.for_tracer("/sys").join(name);
-            fs::create_dir_all(path.with_file_name(""))?;
-            fs::write(path, text)?;
         }
         Ok(())
     }
@@ -220,11 +251,11 @@ impl<'a> Builder<'a> {
     }
 
     /// The way without a folder for the old root, from the notes of pivot_root(2).
-    fn enter(mut self, data: &Path) -> io::Result<()> {
+    fn enter(mut self, folder: &Path) -> io::Result<()> {
         self.call("/", libc::SYS_chdir, &[self.for_init("/").as_path().into()])?;
         self.call("/", libc::SYS_pivot_root, &[".".into(), ".".into()])?;
         self.call("/", libc::SYS_umount2, &[".".into(), libc::MNT_DETACH.into()])?;
-        self.call(data, libc::SYS_chdir, &[data.into()])
+        self.call(folder, libc::SYS_chdir, &[folder.into()])
     }
 
     /// Without privileges, a folder can be mounted only together with the mounts below it (mount_namespaces(7)).
@@ -253,12 +284,15 @@ impl<'a> Builder<'a> {
 
     /// Makes a mount read-only, with all that is mounted below it so far.
     fn protect(&mut self, target: impl AsRef<Path>) -> io::Result<()> {
+        self.protect_for_init(&self.for_init(target))
+    }
+
+    fn protect_for_init(&mut self, target: &Path) -> io::Result<()> {
         // A `struct mount_attr` begins with the attributes to set.
         let attributes = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
-        let place = self.for_init(&target);
         let arguments = [
             libc::AT_FDCWD.into(),
-            place.as_path().into(),
+            target.into(),
             libc::AT_RECURSIVE.into(),
             Argument::Text(bytes_of(&attributes)),
             (size_of_val(&attributes) as u64).into(),
@@ -284,4 +318,29 @@ impl<'a> Builder<'a> {
     fn for_tracer(&self, path: impl AsRef<Path>) -> PathBuf {
         Path::new(&format!("/proc/{}/root", self.init.host_pid())).join(below_root(&self.for_init(path)))
     }
+}
+
+/// No power cut undoes what a volume has at the node's first start.
+fn prepare_container(
+    container: &Container,
+    site: &Site<'_>,
+    MachineSpec { layout, name, .. }: &MachineSpec,
+    address: Ipv4Addr,
+    files: &Files,
+) -> io::Result<()> {
+    if site.is_prepared() {
+        files.note_new_container(name);
+        return Ok(());
+    }
+    files.change_durably(name, || container.prepare(site, name, &layout.hosts))?;
+    write_sys(&site.sys(), address)
+}
+
+fn write_sys(folder: &Path, address: Ipv4Addr) -> io::Result<()> {
+    for (name, text) in system_files::in_sys() {
+        let path = folder.join(name);
+        fs::create_dir_all(path.with_file_name(""))?;
+        fs::write(path, text)?;
+    }
+    write_descriptions(&folder.join("class/net"), address)
 }

@@ -8,7 +8,8 @@ use rustix::fs::{FileType, SeekFrom, fstat, seek};
 use rustix::io::Errno;
 
 use super::paths::{LastLink, path_of};
-use super::{Disks, general, wall_time};
+use super::{Disks, general, layout, owners, wall_time};
+use crate::container::Owner;
 use crate::files::{Inode, SHOWN_MAX};
 use crate::traced::{Call, Next, Outcome, Parts, Plain};
 
@@ -31,6 +32,7 @@ struct Status {
     links: u64,
     size: u64,
     modified: Time,
+    owner: Owner,
 }
 
 /// The times that no answer of the host has a part in.
@@ -82,11 +84,15 @@ pub(super) fn basic(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let mut it: libc::stat = call.memory.read(address)?;
     let modified = Time { seconds: it.st_mtime, nanoseconds: it.st_mtime_nsec as u32 };
     let inode = Inode { device: it.st_dev, number: it.st_ino };
-    let real = Status { inode, mode: it.st_mode, links: it.st_nlink, size: it.st_size as u64, modified };
+    let owner = Owner { user: it.st_uid, group: it.st_gid };
+    let real =
+        Status { inode, mode: it.st_mode, links: it.st_nlink, size: it.st_size as u64, modified, owner };
     let (shown, times) = real.shown(call, &parts.files, path);
 
     it.st_dev = shown.inode.device;
     it.st_ino = shown.inode.number;
+    it.st_uid = shown.owner.user;
+    it.st_gid = shown.owner.group;
     it.st_nlink = shown.links;
     it.st_size = shown.size as i64;
     it.st_blksize = BLOCK_BYTES as i64;
@@ -113,6 +119,7 @@ pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
         links: host.stx_nlink.into(),
         size: host.stx_size,
         modified,
+        owner: Owner { user: host.stx_uid, group: host.stx_gid },
     };
     let (shown, times) = real.shown(call, &parts.files, named);
 
@@ -120,8 +127,8 @@ pub(super) fn extended(call: &mut Call<'_>, parts: &mut Parts) -> Outcome {
     let mut it: libc::statx = unsafe { std::mem::zeroed() };
     it.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
     it.stx_mode = host.stx_mode;
-    it.stx_uid = host.stx_uid;
-    it.stx_gid = host.stx_gid;
+    it.stx_uid = shown.owner.user;
+    it.stx_gid = shown.owner.group;
     it.stx_rdev_major = host.stx_rdev_major;
     it.stx_rdev_minor = host.stx_rdev_minor;
     it.stx_dev_minor = libc::minor(shown.inode.device);
@@ -208,6 +215,7 @@ impl Status {
     fn shown(self, call: &Call<'_>, disks: &Disks, path: Option<PathBuf>) -> (Self, OtherTimes) {
         let kind = FileType::from_raw_mode(self.mode);
         let last = if kind == FileType::Symlink { LastLink::Kept } else { LastLink::Followed };
+        let owner = owners::shown(call, disks, (self.inode, self.links), path.as_ref(), last);
         let file = disks.files.show(|shown| {
             let file = shown.file(self.inode, self.links, wall_time(call));
             file.is_checked_out.get_or_insert_with(|| {
@@ -237,13 +245,17 @@ impl Status {
             changed: file.changed.map_or(modified, Time::from),
             accessed: file.accessed.map_or(modified, Time::from),
         };
+        // The links of a folder count the folders in it, also those that a listing leaves out. The cache of images may lie on a
+        // file system that does not count them.
+        let is_of_container = layout(call).container.is_some() && self.inode.device != proc;
+        let is_uncounted = is_proc || is_folder && (is_as_checked_out || is_of_container);
         let status = Self {
             inode: Inode { device: libc::makedev(0, file.device), number: file.number },
             mode: self.mode,
-            // The links of a folder count the folders in it, also those that a listing leaves out.
-            links: if is_proc || is_folder && is_as_checked_out { 1 } else { self.links },
+            links: if is_uncounted { 1 } else { self.links },
             size: if is_folder && self.inode.device != proc { BLOCK_BYTES } else { self.size },
             modified,
+            owner: owner.unwrap_or(self.owner),
         };
         (status, times)
     }

@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Disks, inode_texts, socket_tables, wall_time};
+use super::{Disks, inode_texts, layout, socket_tables, wall_time};
 use crate::files::Inode;
-use crate::traced::calls::{RESIDENT_KIB, time_of_calls};
+use crate::traced::calls::{Credentials, RESIDENT_KIB, time_of_calls};
 use crate::traced::{CORES, Call, DATA, MEMORY_BYTES, Parts, USER};
 
 const USER_NAME: &str = "regatta";
@@ -45,8 +45,8 @@ const REAL: [&str; 10] = [
     "oom_score_adj",
 ];
 /// The same for the lines of its `status`.
-const REAL_STATUS: [&str; 11] =
-    ["Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigBlk", "SigIgn", "SigCgt", "CapPrm", "CapEff"];
+const REAL_STATUS: [&str; 9] =
+    ["Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigBlk", "SigIgn", "SigCgt"];
 
 /// What a program finds at a path in `/proc`.
 pub(super) enum ProcFile {
@@ -115,7 +115,8 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
         || Some(String::from_utf8_lossy(&fs::read(disks.root(call).at(path).path()).ok()?).into_owned());
     // The tracer has forgotten a zombie.
     let pid = path.iter().nth(2)?.to_str()?.parse().ok()?;
-    let id = call.find_thread(call.machine, pid).map(|thread| call.thread(thread).process);
+    let main = call.find_thread(call.machine, pid).map(|thread| call.thread(thread));
+    let id = main.map(|thread| thread.process);
     let process = id.map(|id| call.process(id));
     // To the kernel, each living process is stopped by its tracer.
     let state = |is_zombie| match process {
@@ -133,7 +134,7 @@ fn of_process(call: &Call<'_>, disks: &Disks, path: &Path) -> Option<ProcFile> {
         "mountinfo" | "mounts" => mounts(call, disks, name == "mountinfo"),
         "stat" => figures(&real()?, state, &Own::of(call, path, tid))?,
         "statm" => format!("{} {1} 0 0 0 {1} 0\n", MAPPED_KIB / PAGE_KIB, RESIDENT_KIB / PAGE_KIB),
-        "status" => status(&real()?, state),
+        "status" => status(&real()?, state, main.map_or(call.credentials(), |it| &it.credentials)),
         _ => return REAL.contains(&name).then_some(ProcFile::Real),
     }))
 }
@@ -184,12 +185,16 @@ fn figures(real: &str, state: impl Fn(bool) -> &'static str, own: &Own) -> Optio
     Some(format!("{start}) {}\n", fields.collect::<Vec<_>>().join(" ")))
 }
 
-fn status(real: &str, state: impl Fn(bool) -> &'static str) -> String {
+fn status(real: &str, state: impl Fn(bool) -> &'static str, credentials: &Credentials) -> String {
     let line = |line: &str| {
         let (name, value) = line.split_once(":\t")?;
         let value = match name {
             "State" => state(value.starts_with('Z')).to_owned(),
-            "Uid" | "Gid" => format!("{USER}\t{USER}\t{USER}\t{USER}"),
+            "Uid" | "Gid" => {
+                let ids = if name == "Uid" { credentials.users } else { credentials.groups };
+                format!("{0}\t{1}\t{2}\t{1}", ids.real, ids.effective, ids.saved)
+            }
+            "CapPrm" | "CapEff" => format!("{:016x}", credentials.capabilities()),
             "VmPeak" | "VmSize" => format!("{MAPPED_KIB:8} kB"),
             "VmHWM" | "VmRSS" | "RssAnon" | "VmData" => format!("{RESIDENT_KIB:8} kB"),
             "TracerPid" | "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => "0".to_owned(),
@@ -204,7 +209,7 @@ fn status(real: &str, state: impl Fn(bool) -> &'static str) -> String {
 fn mounts(call: &Call<'_>, disks: &Disks, has_details: bool) -> String {
     let devices = &disks.root(call).devices;
     let all = [
-        ("/", devices.root, "ext4", "ro"),
+        ("/", devices.root, "ext4", if layout(call).container.is_some() { "rw" } else { "ro" }),
         ("/proc", devices.proc, "proc", "rw"),
         ("/dev/shm", devices.shared_memory, "tmpfs", "rw"),
         (DATA, devices.data, "ext4", "rw"),

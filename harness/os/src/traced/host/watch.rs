@@ -38,8 +38,8 @@ impl Watch {
                 let before = edges.load(Relaxed);
                 thread::sleep(LOOK_EVERY);
                 if before % 2 == 1 && edges.load(Relaxed) == before {
-                    // SAFETY: the function takes no pointer, and reaches only this process.
-                    unsafe { libc::tgkill(libc::getpid(), tracer, signal) };
+                    // SAFETY: the call takes no pointer, and reaches only this process. glibc has a function for it only since 2.30.
+                    unsafe { libc::syscall(libc::SYS_tgkill, libc::getpid(), tracer, signal) };
                 }
             }
         })?;

@@ -9,6 +9,7 @@ use rustix::io::Errno;
 use super::connections::note;
 use super::ip::IpSocket;
 use super::messages::{place_for_name, write_name};
+use crate::container::Owner;
 use crate::sockets::abi::options::{apply, known};
 use crate::traced::descriptors::{Description, Descriptors, Kind};
 use crate::traced::{Call, Next, Outcome, Parts, raw_call};
@@ -69,6 +70,11 @@ pub(super) fn get(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) ->
     if subject.is_some() && matches!(option, (SOL_SOCKET, SO_COOKIE | SO_NETNS_COOKIE)) {
         return Err(Errno::NOPROTOOPT);
     }
+    if option == (SOL_SOCKET, libc::SO_PEERCRED)
+        && subject.as_deref().and_then(Description::channel).is_some()
+    {
+        return peer_credentials(call);
+    }
     let Some(Description { kind: Kind::Ip(socket), .. }) = subject.as_deref() else { return Ok(Next::Pass) };
     if ABSENT.contains(&option) {
         return Err(Errno::NOPROTOOPT);
@@ -80,6 +86,24 @@ pub(super) fn get(call: &mut Call<'_>, Parts { descriptors, .. }: &mut Parts) ->
     let place = place_for_name(call, value_at, length_at)?;
     value.truncate(place.length as usize);
     write_name(call, place, length_at, &value)?;
+    Ok(Next::Done(0))
+}
+
+/// Databases admit a local client by its user. That of a peer which has ended is forgotten, and seems to be `nobody`.
+fn peer_credentials(call: &mut Call<'_>) -> Outcome {
+    const NOBODY: Owner = Owner { user: 65_534, group: 65_534 };
+
+    let [_, _, _, value_at, length_at, _] = call.arguments;
+    call.perform()?;
+    // A `struct ucred` has the process, the user and the group.
+    if call.memory.read::<u32>(length_at)? as usize == size_of::<libc::ucred>()
+        && call.spec(call.machine).layout.container.is_some()
+    {
+        let pid: i32 = call.memory.read(value_at)?;
+        let peer =
+            call.find_thread(call.machine, pid).map_or(NOBODY, |id| call.thread(id).credentials.owner());
+        call.memory.write(value_at, &[pid.cast_unsigned(), peer.user, peer.group])?;
+    }
     Ok(Next::Done(0))
 }
 

@@ -162,7 +162,7 @@ impl Rig {
             panic!(
                 "no end\n{}\n{last}\n{}{:?}",
                 self.output(child),
-                self.threads.list(),
+                self.threads.list(crate::threads::Listing::All, &crate::threads::Awaited::default(), 0),
                 self.programs.limit()
             );
         };

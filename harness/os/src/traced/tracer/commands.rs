@@ -12,8 +12,9 @@ use std::task::{Poll, Waker};
 use rustix::io::Errno;
 
 use super::kernel::Process;
+use super::lives::thread_name;
 use super::{Kernel, ProcessId, Tracer};
-use crate::traced::host::Tracee;
+use crate::traced::host::{Status, Tracee};
 use crate::traced::{ChildId, Command, MachineId, Puppet, SignalSet, Sink, Stream};
 
 /// A command that has been started and not released.
@@ -69,6 +70,14 @@ impl Tracer {
         self.settle();
     }
 
+    pub(crate) fn kill_one(&mut self, child: ChildId, choice: u64) -> Option<String> {
+        let all = self.kernel.descendants_of(child);
+        let chosen = all[choice.checked_rem(all.len() as u64)? as usize];
+        let name = thread_name(&Status::of(self.kernel.process(chosen).tracee));
+        self.signal_all(vec![chosen], libc::SIGKILL);
+        Some(name)
+    }
+
     pub(crate) fn release(&mut self, child: ChildId) {
         self.signal_all(self.kernel.group_of(child), libc::SIGKILL);
         self.kernel.children.remove(&child);
@@ -96,6 +105,13 @@ impl Kernel {
             .into_iter()
             .filter(|id| self.process(*id).tracee.group() == Some(*group))
             .collect()
+    }
+
+    /// The first process of a command, unless it has ended.
+    pub(crate) fn first_of(&self, child: ChildId) -> Vec<ProcessId> {
+        Vec::from_iter(
+            self.children.get(&child).map(|it| it.first).filter(|id| self.processes.contains_key(id)),
+        )
     }
 
     pub(crate) fn descendants_of(&self, child: ChildId) -> Vec<ProcessId> {

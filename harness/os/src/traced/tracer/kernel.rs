@@ -20,7 +20,7 @@ use super::traps::Processor;
 use super::{Report, rules};
 use crate::linked::Simulated;
 use crate::threads::{Holder, Key, Limit, Stack, ThreadId, Threads};
-use crate::traced::calls::{Futexes, Scheduling, Timers};
+use crate::traced::calls::{Credentials, Futexes, Scheduling, Timers};
 use crate::traced::host::{
     Launcher, OwnTrap, Pinned, Puppet, Registers, SharedPage, Tracee, Watch, frames_of,
 };
@@ -113,6 +113,7 @@ pub(crate) struct Thread {
     /// The futex that is cleared and woken at its end, or zero.
     pub(crate) clear_at_exit: u64,
     pub(crate) scheduling: Scheduling,
+    pub(crate) credentials: Credentials,
     /// Its share of the calls of its process.
     pub(crate) calls: u64,
     /// The loops in which it waits without a call. Each has a breakpoint at its head.

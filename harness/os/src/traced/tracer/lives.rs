@@ -6,7 +6,7 @@ use super::kernel::{Polling, Process, Thread};
 use super::trace::Event;
 use super::{Kernel, Place, ProcessId, Tracer};
 use crate::threads::{Key, ThreadId};
-use crate::traced::calls::Scheduling;
+use crate::traced::calls::{Credentials, Scheduling};
 use crate::traced::host::{Status, Tracee, prepare_image};
 use crate::traced::{ChildId, MachineId};
 
@@ -52,6 +52,7 @@ impl Kernel {
             registers: tracee.registers(),
             clear_at_exit: 0,
             scheduling: Scheduling::default(),
+            credentials: Credentials::of(spec.layout.container.as_deref()),
             calls: 0,
             loops: Vec::new(),
             node: spec.name.clone(),
@@ -77,7 +78,7 @@ impl Kernel {
         process.is_dumpable = true;
         process.refused = None;
         process.signals.fault_action = None;
-        let Process { tracee, pid, .. } = *process;
+        let Process { tracee, pid, machine, .. } = *process;
 
         // Whichever thread has made the call is the main thread now.
         let thread = self.thread_mut(main);
@@ -85,11 +86,12 @@ impl Kernel {
         thread.tid = pid;
         thread.clear_at_exit = 0;
         thread.loops.clear();
+        thread.credentials.execute();
         thread.registers = tracee.registers();
         self.threads.set_name(main, thread_name(&Status::of(tracee)));
         self.timers.remove_posix(id);
         self.release_vfork_parent(id);
-        self.report.add_executable(tracee);
+        self.report.add_executable(tracee, &self.spec(machine).layout);
 
         let mut random = [0; 16];
         self.fill_random(&mut random);
@@ -180,7 +182,7 @@ impl Tracer {
     }
 }
 
-fn thread_name(status: &Status) -> String {
+pub(super) fn thread_name(status: &Status) -> String {
     format!("{} {}", status.name(), status.inner_id())
 }
 

@@ -31,7 +31,9 @@ impl Tracer {
             },
         );
 
-        let booted = parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init));
+        let is_container = kernel.spec(id).layout.container.is_some();
+        let booted =
+            parts.boot(kernel, id, &mut init).and_then(|()| drop_capabilities(&mut init, is_container));
         kernel.machines.entry(id).and_modify(|machine| machine.init = Some(init));
         booted.map(|()| id).inspect_err(|_| self.halt(id))
     }
@@ -109,13 +111,22 @@ impl Kernel {
     }
 }
 
-/// A program has no capabilities, and could not open the shared page through an `init` that had any.
-fn drop_capabilities(init: &mut Puppet) -> io::Result<()> {
+/// A program could not open the shared page through an `init` that had more capabilities than itself.
+///
+/// In a container, all keep the one that overrides the modes of files, because root may write where a mode forbids it. That
+/// capability reaches only the files of the real user.
+fn drop_capabilities(init: &mut Puppet, is_container: bool) -> io::Result<()> {
     /// From capset(2).
     const VERSION_3: u32 = 0x2008_0522;
+    const DAC_OVERRIDE: i32 = 1;
 
     let header = [VERSION_3, 0];
-    let sets = [0_u32; 6];
+    let kept: u32 = if is_container { 1 << DAC_OVERRIDE } else { 0 };
+    let sets = [kept, kept, kept, 0, 0, 0];
     init.call(libc::SYS_capset, &[Argument::Text(bytes_of(&header)), Argument::Text(bytes_of(&sets))])?;
+    if is_container {
+        let raise = [libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_RAISE, DAC_OVERRIDE, 0, 0];
+        init.call(libc::SYS_prctl, &raise.map(Argument::from))?;
+    }
     Ok(())
 }

@@ -10,6 +10,7 @@
 //! | `machines` | starts and ends a machine |
 //! | `commands` | starts a command, and reports its output and its end |
 //! | `lives` | adds and removes processes and threads |
+//! | `holders` | finds the holder of a lock, for a report |
 //! | `turns` | runs a thread from call to call |
 //! | `rules` | which handler gets which call |
 //! | `call` | what a handler can do, and what it answers |
@@ -23,6 +24,7 @@
 mod call;
 mod commands;
 mod delivery;
+mod holders;
 mod kernel;
 mod lives;
 mod machines;

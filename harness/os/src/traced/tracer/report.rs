@@ -8,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::trace::Trace;
 use crate::threads::Limit;
+use crate::traced::Layout;
 use crate::traced::host::Tracee;
 
 pub(crate) struct Report {
@@ -56,10 +57,11 @@ impl Report {
     }
 
     /// A process has executed a program.
-    pub(super) fn add_executable(&self, tracee: Tracee) {
+    pub(super) fn add_executable(&self, tracee: Tracee, layout: &Layout) {
         let mut executables = lock(&self.executables);
         if executables.len() < EXECUTABLES_MAX {
-            executables.extend(fs::read_link(format!("/proc/{}/exe", tracee.0)));
+            let path = fs::read_link(format!("/proc/{}/exe", tracee.0)).ok();
+            executables.extend(path.and_then(|path| Some(layout.without_image(&path)?.into_owned())));
         } else {
             self.note(format!("only the first {EXECUTABLES_MAX} programs of the run are recorded"));
         }

@@ -210,7 +210,7 @@ impl fmt::Display for Ending {
             Self::Early(name) => {
                 write!(
                     f,
-                    "`{name}` has ended by itself; if it goes into the background, keep it from doing so"
+                    "`{name}` has ended by itself; if it goes into the background, keep it from doing so; if it is a job, set `once = true`"
                 )
             }
             Self::CrashInShutdown { name, status } => {

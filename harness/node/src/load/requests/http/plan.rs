@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use regatta_scenario::condition::value::{self, Value};
 use regatta_scenario::condition::{CheckCoverage, Needs, ResponseVariable};
 use regatta_scenario::document::RequestTimes;
-use regatta_scenario::model::{HttpRequest, HttpRequests, Users, ValueSource};
+use regatta_scenario::model::{Environment, HttpRequest, HttpRequests, Users, ValueSource};
 use regatta_scenario::random::Random;
 use regatta_text::{files, name_text};
 
@@ -68,10 +68,14 @@ pub(super) struct Draw<'a> {
 
 impl Plan {
     /// Reads the environment and the files. Afterwards, each placeholder has a value.
-    pub(in crate::load) fn new(id: &str, given: &HttpRequests) -> Result<Self, InputError> {
-        let variable = |name| match std::env::var(name) {
-            Ok(text) => Ok((name, json::untyped(&text))),
-            Err(_) => Err(InputError::Variable(str::to_owned(name))),
+    pub(in crate::load) fn new(
+        id: &str,
+        given: &HttpRequests,
+        environment: &Environment,
+    ) -> Result<Self, InputError> {
+        let variable = |name| match environment.get(name).and_then(|it| it.into_string().ok()) {
+            Some(text) => Ok((name, json::untyped(&text))),
+            None => Err(InputError::Variable(str::to_owned(name))),
         };
         let variables: Vec<_> =
             given.names_in(ValueSource::Environment).into_iter().map(variable).collect::<Result<_, _>>()?;

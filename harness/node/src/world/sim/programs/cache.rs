@@ -4,20 +4,16 @@
 //! keeps it open. So another run may replace or remove it at any time.
 
 use std::cmp::Reverse;
-use std::env;
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use super::archive::Listing;
 use super::inputs::Stamp;
-use super::run::ONLY_THE_OWNER;
 
 /// Room for 25 new databases of PostgreSQL. The entries that were used longest ago give way.
 const BYTES_MAX: u64 = 1 << 30;
@@ -50,28 +46,8 @@ pub(super) struct Entry {
 }
 
 impl Cache {
-    /// Opens the user's cache, or else a folder among the temporary files.
     pub(super) fn open() -> io::Result<Self> {
-        let absolute = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        let caches = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
-        let user = rustix::process::geteuid().as_raw();
-        let temporary = || Self::at(env::temp_dir().join(format!("regatta-setups-{user}")));
-        caches.and_then(|folder| Self::at(folder.join("regatta/setups")).ok()).map_or_else(temporary, Ok)
-    }
-
-    fn at(folder: PathBuf) -> io::Result<Self> {
-        DirBuilder::new().recursive(true).mode(ONLY_THE_OWNER).create(&folder)?;
-        rustix::fs::access(&folder, rustix::fs::Access::WRITE_OK)?;
-
-        // An entry from another user could bring any file into a run.
-        let about = fs::symlink_metadata(&folder)?;
-        if about.uid() != rustix::process::geteuid().as_raw() || about.mode() & 0o777 != ONLY_THE_OWNER {
-            let name = name_text(&folder);
-            return Err(io::Error::other(format!(
-                "others can use `{name}`; remove it, or set XDG_CACHE_HOME"
-            )));
-        }
-        Ok(Self(folder))
+        crate::cache::folder("setups").map(Self)
     }
 
     /// The entry with this key, if it is whole and none of its inputs has changed.
@@ -153,14 +129,15 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
+    use std::fs::DirBuilder;
+    use std::os::unix::fs::{DirBuilderExt as _, symlink};
 
     use super::*;
 
     #[test]
     fn an_entry_restores_its_folder_until_it_is_cut_short() -> io::Result<()> {
         let root = tempfile::tempdir()?;
-        let cache = Cache::at(root.path().join("cache"))?;
+        let cache = Cache(root.path().to_owned());
         let [data, copy] = ["data", "copy"].map(|name| root.path().join(name));
         DirBuilder::new().recursive(true).mode(0o750).create(data.join("empty"))?;
         fs::write(data.join("a"), "first")?;
@@ -181,7 +158,7 @@ mod tests {
     #[test]
     fn the_oldest_entries_give_way() -> io::Result<()> {
         let root = tempfile::tempdir()?;
-        let cache = Cache::at(root.path().join("cache"))?;
+        let cache = Cache(root.path().to_owned());
         for (key, seconds) in [("older", 1), ("old", 2)] {
             let file = File::create(cache.path(key))?;
             file.set_len(BYTES_MAX / 2)?;
@@ -190,14 +167,6 @@ mod tests {
 
         cache.add("new", Summary::default(), root.path(), true)?;
         assert_eq!(["older", "old", "new"].map(|key| cache.path(key).exists()), [false, true, true]);
-        Ok(())
-    }
-
-    #[test]
-    fn a_folder_that_others_can_use_is_refused() -> io::Result<()> {
-        let root = tempfile::tempdir()?;
-        fs::set_permissions(root.path(), fs::Permissions::from_mode(0o777))?;
-        assert!(Cache::at(root.path().to_owned()).is_err());
         Ok(())
     }
 }

@@ -56,7 +56,8 @@ impl Inputs {
         let are_complete = named.as_ref().is_some_and(|paths| !paths.iter().any(is_data));
 
         let executables = programs.tracer.executables().into_iter();
-        let of_host = named.into_iter().flatten().chain(executables).filter(|path| {
+        let copied = programs.images.copied_files().map(|path| programs.layout.in_machine(path.to_owned()));
+        let of_host = named.into_iter().flatten().chain(executables).chain(copied).filter(|path| {
             !SIMULATED.iter().any(|it| path.starts_with(it))
                 && !OWN_FOLDERS.iter().any(|it| path == Path::new(it))
         });
@@ -107,24 +108,29 @@ pub(super) fn variables() -> BTreeMap<OsString, OsString> {
 }
 
 /// What every program depends on, by its name in a message.
-pub(super) fn of_host() -> impl Iterator<Item = (String, String)> {
+pub(super) fn of_computer() -> impl Iterator<Item = (String, String)> {
     let Machine { cpu, kernel, .. } = Machine::this();
-    let variables = INHERITED
-        .map(|name| (format!("the variable {name}"), name_text(std::env::var_os(name).unwrap_or_default())));
-    // A program cannot get more than the hard limits, and the mask shows in the folders that the harness makes.
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("Umask:\t")).unwrap_or_default();
+    // A program cannot get more than the hard limits.
     let limit =
         |resource| getrlimit(resource).maximum.map_or_else(|| "unlimited".to_owned(), |it| it.to_string());
     let host = [
         ("the processor", cpu),
         ("the kernel", kernel),
-        ("the user", geteuid().as_raw().to_string()),
-        ("`umask`", mask.to_owned()),
         ("`ulimit -Hn`", limit(Resource::Nofile)),
         ("`ulimit -Hs`", limit(Resource::Stack)),
     ];
-    host.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(variables)
+    host.map(|(name, value)| (name.to_owned(), value)).into_iter()
+}
+
+/// What a program without an image also depends on.
+pub(super) fn of_user() -> impl Iterator<Item = (String, String)> {
+    let variables = INHERITED
+        .map(|name| (format!("the variable {name}"), name_text(std::env::var_os(name).unwrap_or_default())));
+    // The mask shows in the folders that the harness makes.
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("Umask:\t")).unwrap_or_default();
+    let user = [("the user", geteuid().as_raw().to_string()), ("`umask`", mask.to_owned())];
+    user.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(variables)
 }
 
 fn checksum(path: &Path) -> io::Result<String> {

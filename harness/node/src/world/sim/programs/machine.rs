@@ -1,5 +1,6 @@
 //! One start of a simulated node, as its commands see it. It gets its namespaces when the first command starts.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::io;
@@ -21,6 +22,7 @@ use super::inputs::variables;
 use super::run::SimPrograms;
 use crate::behaviour::Setup;
 use crate::behaviour::machine::{Command, Group, Machine, Spawned, Stdout};
+use crate::image::Defaults;
 use crate::world::sim::Sim;
 use crate::world::sim::threads::Timing;
 
@@ -59,7 +61,11 @@ impl SimMachine {
             host,
             name: node.into(),
             group,
-            layout: Layout { data: run.root.join(node), ..run.layout.clone() },
+            layout: Layout {
+                data: run.root.join(node),
+                container: run.images.get(node).map(|it| it.container.clone()),
+                ..run.layout.clone()
+            },
             // Both times are rounded alike, so the offset stays the same until a fault changes it.
             wall_offset_ns: Box::new(move || {
                 clock.unix_us().saturating_sub(system.now_ns() / 1_000).saturating_mul(1_000)
@@ -131,7 +137,7 @@ impl Machine for SimMachine {
         setup: &Setup,
     ) -> io::Result<Spawned> {
         let machine = self.boot(setup).map_err(io::Error::other)?;
-        let mut all_variables = variables();
+        let mut all_variables = if self.image().is_some() { BTreeMap::new() } else { variables() };
         all_variables.extend(env);
         let open = watch::Sender::new(());
         let command = traced::Command {
@@ -148,6 +154,10 @@ impl Machine for SimMachine {
             exit: Box::pin(poll_fn(move |cx| group.tracer.poll_exit(group.id, cx).map(Ok))),
             output: Box::pin(async move { open.closed().await }),
         })
+    }
+
+    fn image(&self) -> Option<&Defaults> {
+        self.run.images.get(&self.node).map(|it| &it.defaults)
     }
 
     fn project(&self) -> io::Result<PathBuf> {
@@ -196,6 +206,14 @@ impl fmt::Debug for SimMachine {
 impl Group for SimGroup {
     fn signal(&self, signal: Signal) {
         self.tracer.signal(self.id, signal.as_raw());
+    }
+
+    fn signal_first(&self, signal: Signal) {
+        self.tracer.signal_first(self.id, signal.as_raw());
+    }
+
+    fn kill_one(&self, choice: u64) -> Option<String> {
+        self.tracer.kill_one(self.id, choice)
     }
 
     fn pause(&self, paused: bool) {

@@ -17,5 +17,5 @@ mod run;
 mod set_ups;
 
 pub(super) use machine::SimMachine;
-pub use run::SimPrograms;
+pub use run::{Prepared, SimPrograms};
 pub use set_ups::SetUps;

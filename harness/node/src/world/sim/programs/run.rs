@@ -15,14 +15,22 @@ use regatta_scenario::Scenario;
 use super::inputs::{self, Inputs};
 use super::set_ups::SetUps;
 use crate::behaviour::SharedState;
+use crate::cache::ONLY_THE_OWNER;
 use crate::history::Logs;
+use crate::image::NodeImages;
 use crate::world::pulse::Pulse;
 use crate::world::shared_paths::{self, SharedPaths};
 use crate::world::sim::Sim;
 use crate::world::sim::addresses::subnet_of;
 
-/// The files of a scenario may hold secrets.
-pub(super) const ONLY_THE_OWNER: u32 = 0o700;
+/// What the nodes of a simulation take from the caches.
+#[derive(Default)]
+pub struct Prepared {
+    /// The results of `setup`.
+    pub set_ups: SetUps,
+    /// The images.
+    pub images: NodeImages,
+}
 
 /// The programs of one simulation.
 pub struct SimPrograms {
@@ -34,6 +42,9 @@ pub struct SimPrograms {
     /// That of each machine, but for its data folder.
     pub(super) layout: Layout,
     pub(super) set_ups: SetUps,
+    pub(super) images: NodeImages,
+    /// Whether no command sees the files or the variables of the host.
+    has_only_images: bool,
     /// The first thing that the host has refused to the harness. It is no fault of a program.
     refusal: OnceLock<String>,
     remover: Mutex<Option<Remover>>,
@@ -56,7 +67,7 @@ impl SimPrograms {
         shared: &SharedState,
         logs: Option<Logs>,
         pulse: Arc<Pulse>,
-        set_ups: SetUps,
+        Prepared { set_ups, images }: Prepared,
         settings: Settings,
     ) -> io::Result<Arc<Self>> {
         let root = shared.folders.root()?;
@@ -71,6 +82,7 @@ impl SimPrograms {
             hosts: shared_paths::hosts(scenario, |node| subnet_of(scenario).address_of(node)),
             visible: paths.visible,
             writable: shared_paths::listed(scenario).collect(),
+            container: None,
         };
 
         let files = shared.folders.shared_files().expect("a host that traces programs also simulates files");
@@ -84,7 +96,18 @@ impl SimPrograms {
         let tracer = Programs::new(sim.system.clone(), threads, files.clone(), sim.seed, settings)?;
 
         let remover = Mutex::new(Some(remover));
-        let programs = Self { tracer, files, logs, root, layout, set_ups, refusal: OnceLock::new(), remover };
+        let programs = Self {
+            tracer,
+            files,
+            logs,
+            root,
+            layout,
+            set_ups,
+            images,
+            has_only_images: scenario.has_only_images(),
+            refusal: OnceLock::new(),
+            remover,
+        };
         Ok(sim.programs.get_or_init(|| Arc::new(programs)).clone())
     }
 
@@ -114,7 +137,13 @@ impl SimPrograms {
 
     /// What a replay needs to find unchanged, by its name in a message: programs, other files, variables and the host.
     pub fn dependencies(&self) -> BTreeMap<String, String> {
-        Inputs::of(self).checksums().chain(self.set_ups.checksums()).chain(inputs::of_host()).collect()
+        let of_user = inputs::of_user().filter(|_| !self.has_only_images);
+        Inputs::of(self)
+            .checksums()
+            .chain(self.set_ups.checksums())
+            .chain(inputs::of_computer())
+            .chain(of_user)
+            .collect()
     }
 
     /// Removes all that is left of the run's folder.

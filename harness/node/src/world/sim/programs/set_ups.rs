@@ -24,7 +24,7 @@ use super::archive::Listing;
 use super::cache::{Cache, ENTRY_BYTES_MAX, Entry, Summary};
 use super::inputs::{self, Inputs, Stamp};
 use super::machine::SimMachine;
-use super::run::SimPrograms;
+use super::run::{Prepared, SimPrograms};
 use crate::behaviour::{Setup, SharedState};
 use crate::fault::capture::hex;
 use crate::history::{Logs, Recorder, line_time};
@@ -84,7 +84,9 @@ impl<'a> Candidate<'a> {
         scenario.programs().filter_map(move |(process, program)| {
             // A later one may use the processes before it. A trial must not change a shared path.
             let is_first = scenario.processes.iter().find(|it| it.on == process.on)?.label == process.label;
-            if program.setup.is_empty() || !is_first || !scenario.shared_paths.is_empty() {
+            // An entry does not keep the owners of a container's files.
+            let has_image = scenario.images().any(|(node, ..)| node == process.on);
+            if program.setup.is_empty() || !is_first || has_image || !scenario.shared_paths.is_empty() {
                 return None;
             }
             Some(Self { scenario, process, program, key: key(scenario, process, program)? })
@@ -118,7 +120,7 @@ impl<'a> Candidate<'a> {
             &shared,
             Some(logs.clone()),
             pulse.clone(),
-            SetUps::default(),
+            Prepared::default(),
             regatta_os::traced::Settings::default(),
         )?;
 
@@ -170,7 +172,7 @@ impl<'a> Candidate<'a> {
         let machine = SimMachine::new(sim, host, node, Arc::new(SimClock(sim.clone())), timing, false);
         let setup = Setup {
             label: label.clone(),
-            simulated_machine: Some(machine.clone()),
+            own_machine: Some(machine.clone()),
             ..Setup::of_node(node, sim.seed, shared.clone())
         };
         let mut program = self.program.clone();
@@ -206,11 +208,14 @@ fn key(scenario: &Scenario, process: &Process, program: &Program) -> Option<Stri
     if !commands.chain(program.files.iter().map(|(_, text)| text)).all(may_be_cached) {
         return None;
     }
-    let nodes = Vec::from_iter(scenario.nodes.iter().map(|node| (&node.name, &node.group)));
+    let nodes = Vec::from_iter(scenario.nodes.iter().map(|node| (&node.name, &node.group, &node.aliases)));
 
     let of_file = (&process.label, &process.on, &program.files, &program.setup, nodes, subnet_of(scenario));
-    let of_host =
-        (Stamp::of(&platform::this_program()), shared_paths::project(), Vec::from_iter(inputs::of_host()));
+    let of_host = (
+        Stamp::of(&platform::this_program()),
+        shared_paths::project(),
+        Vec::from_iter(inputs::of_computer().chain(inputs::of_user())),
+    );
     Some(hex(digest(&SHA256, format!("{of_file:?} {of_host:?}").as_bytes()).as_ref()))
 }
 

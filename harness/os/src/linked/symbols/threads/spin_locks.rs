@@ -126,7 +126,7 @@ mod tests {
             let mut now_ns = 0;
             while let Some(next_ns) = all.run(now_ns) {
                 // A listing must not make a thread trace its stack within the handler.
-                all.list();
+                all.list(crate::threads::Listing::All, &crate::threads::Awaited::default(), 0);
                 now_ns = next_ns;
             }
             drop(joined);

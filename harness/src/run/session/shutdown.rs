@@ -1,4 +1,4 @@
-//! The step `stop`, and the graceful shutdown of services with which it and `upgrade` begin.
+//! The step `stop`, and the graceful shutdown of services with which it, `upgrade` and the fault `stop` begin.
 //!
 //! A node counts as running while its services shut down, so conditions see their states, and faults can strike them.
 
@@ -11,11 +11,11 @@ use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::run::session::{Session, StepError};
+use super::{Session, StepError};
 use crate::world::runs_programs;
 
 /// Stops nodes one after the other. The services of each node have `within` to shut down. The rest has that time in all.
-pub(super) async fn stop(session: &Session, nodes: &[String], within: Duration) -> Result<(), StepError> {
+pub(crate) async fn stop(session: &Session, nodes: &[String], within: Duration) -> Result<(), StepError> {
     let mut deadline = Instant::now() + within;
     for node in nodes {
         let begun = Instant::now();
@@ -37,7 +37,7 @@ pub(super) async fn stop(session: &Session, nodes: &[String], within: Duration) 
 ///
 /// # Errors
 /// A service that was told is still running after `within`.
-pub(super) async fn shut_down_services(
+pub(crate) async fn shut_down_services(
     session: &Session,
     name: &str,
     within: Duration,

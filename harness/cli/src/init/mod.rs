@@ -1,10 +1,12 @@
-//! `regatta init`: adds the suite and the scenario in `template-init` to an existing crate, or only a scenario for a program.
+//! `regatta init`: adds the suite and the scenario in `template-init` to an existing crate, or only a scenario for a program or a
+//! Compose project.
 //!
 //! It works out all changes before it makes the first, so a refusal changes nothing. It adds only what the crate lacks, so a
 //! second run changes nothing either.
 
 // | File | Job |
 // |---|---|
+// | `compose` | writes the scenario for a Compose project |
 // | `program` | writes the scenario for a command or a binary |
 // | `package` | asks Cargo about the crate |
 // | `manifest` | adds entries to `Cargo.toml` |
@@ -13,6 +15,7 @@
 // | `versions` | finds out which locked dependencies will move |
 
 mod changes;
+mod compose;
 mod manifest;
 mod package;
 mod program;
@@ -35,7 +38,7 @@ use self::program::ProgramArgs;
 use self::versions::Locked;
 use crate::source::SourceArgs;
 
-/// Add a first scenario to this project: for any program, or with a test suite for the crate in this folder.
+/// Add a first scenario to this project: for its Compose file, for any program, or with a test suite for the crate in this folder.
 #[derive(Debug, Args)]
 #[command(args = regatta_console::verb::without_suite_options())]
 #[command(
@@ -47,6 +50,9 @@ pub(super) struct InitArgs {
     /// In a crate without a library, move src/main.rs to src/lib.rs, and write a main.rs that calls it.
     #[arg(long)]
     split_main: bool,
+    /// Test the services of the Compose file. This is the default in a folder with such a file and without a Cargo.toml.
+    #[arg(long, conflicts_with_all = ["split_main", "git", "path", "program"])]
+    compose: bool,
     #[command(flatten)]
     source: SourceArgs,
     #[command(flatten)]
@@ -65,6 +71,9 @@ impl InitArgs {
     pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> u8 {
         if let Some(code) = self.program.run(terminal) {
             return code;
+        }
+        if self.compose || compose::is_here() && !Path::new(MANIFEST).exists() {
+            return compose::run(terminal);
         }
 
         let planned = Package::around_here().and_then(|package| Ok((self.plan(&package, choice)?, package)));

@@ -77,10 +77,11 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.job.name }}
-          # Reports and findings, and what each failed scenario has left.
+          # Reports and findings, what each failed scenario has left, and the built command.
           path: |
             results/runs
             results/self-test
+            target/archive
             target/compat/programs/**/target/regatta
             target/explored
             target/regatta

@@ -50,15 +50,19 @@ enter_own_cluster() {
     cd "$root/examples/own-cluster"
 }
 
-# Goes to a copy of the examples with programs, outside of this workspace. Its folder `bin` has `regatta`, and leads the PATH.
 enter_programs() {
+    enter_copy programs
+}
+
+# Goes to a copy of the example $1, outside of this workspace. Its folder `bin` has `regatta`, and leads the PATH.
+enter_copy() {
     need_regatta
     need /usr/bin/python3 python3
     # Redis has jemalloc too.
     unset MALLOC_CONF
     programs=$(mktemp -d)
     trap 'rm -rf "$programs"' EXIT
-    cp -r examples/programs/. "$programs"
+    cp -r "examples/$1/." "$programs"
     cd "$programs"
     install -Ds "$root/target/debug/regatta" bin/regatta
     chmod -R a+rwX .
@@ -118,6 +122,11 @@ need_docker() {
         sleep 1
     done
     unavailable "this step needs a Docker engine, and \`docker info\` fails"
+}
+
+# Debian's is too old.
+need_compose() {
+    need_from_conda docker-compose 5.5.1
 }
 
 need_clippy() {

@@ -1,6 +1,6 @@
 //! Unpacks the layers of an image into one folder, by `layer.md` of the OCI's image specification.
 //!
-//! No entry leaves that folder. The folder above an entry is [resolved](resolve) within the image, and whatever the entry replaces
+//! No entry leaves that folder. The folder above an entry is [resolved](resolve) within the image, and what the entry replaces
 //! is removed first, so no call follows a link that the archive has made.
 
 use std::cell::Cell;

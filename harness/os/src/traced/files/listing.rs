@@ -8,7 +8,7 @@ use std::mem::offset_of;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 
-use rustix::fs::{FileType, RawDir, SeekFrom, fstat, seek, tell};
+use rustix::fs::{AtFlags, FileType, RawDir, SeekFrom, fstat, seek, statat, tell};
 use rustix::io::Errno;
 
 use super::paths::{is_hidden, path_of};
@@ -95,12 +95,13 @@ fn read_all(folder: &OwnedFd) -> Result<Vec<Entry>, Errno> {
     let mut entries = Vec::new();
     while let Some(entry) = real.next().transpose()? {
         let name = entry.file_name().to_owned();
-        entries.push(Entry {
-            position: position(name.as_bytes()),
-            name,
-            number: entry.ino(),
-            kind: entry.file_type(),
-        });
+        // Some file systems leave the type out, as fuse-overlayfs does in a large folder. A program would then make other calls.
+        let kind = match entry.file_type() {
+            FileType::Unknown => statat(folder, &name, AtFlags::SYMLINK_NOFOLLOW)
+                .map_or(FileType::Unknown, |it| FileType::from_raw_mode(it.st_mode)),
+            kind => kind,
+        };
+        entries.push(Entry { position: position(name.as_bytes()), name, number: entry.ino(), kind });
     }
     Ok(entries)
 }

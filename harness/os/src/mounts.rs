@@ -9,6 +9,12 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
+/// Where a program sees the folder that holds the data folders of all nodes.
+pub const DATA: &str = "/regatta/data";
+/// Where a program sees the project.
+pub const PROJECT: &str = "/regatta/project";
+/// The memory that a machine appears to have.
+pub const MEMORY_BYTES: u64 = 4 << 30;
 /// A node's own folder that keeps its files at a restart, unless the power was cut.
 pub const TMP: &str = "/tmp";
 /// A node's own folder that loses them.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use regatta_node::image::NodeImages;
 use regatta_node::world::{Pulse, SetUps, Sim};
 use regatta_scenario::document::finding::{Limit, Subject};
-use regatta_scenario::model::Load;
+use regatta_scenario::model::{Load, ValueSource};
 use regatta_scenario::{Scenario, World};
 
 use super::limits;
@@ -75,9 +75,12 @@ pub(super) fn explain(sim: &Sim, report: &mut RunReport) {
     }
 }
 
-/// Names all variables that a file with commands needs, and that are not set.
+/// Names all variables that the commands of a file need, and that are not set. A load reports its own.
 pub(super) fn missing_variables(scenario: &Scenario) -> Option<String> {
-    let names = scenario.variables().into_iter().filter(|name| scenario.environment.get(name).is_none());
+    let loads = scenario.loads.iter().filter_map(Load::http);
+    let of_loads = Vec::from_iter(loads.flat_map(|it| it.names_in(ValueSource::Environment)));
+    let is_missing = |name: &&str| !of_loads.contains(name) && scenario.environment.get(name).is_none();
+    let names = scenario.variables().into_iter().filter(is_missing);
     let names = Vec::from_iter(names.map(|name| format!("`{name}`")));
     (scenario.has_commands() && !names.is_empty()).then(|| {
         format!(

@@ -6,8 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use super::{Attached, Container, Site, Source, host_path, resolve};
-use crate::mounts::{DEVICE_LINKS, DEVICES, SHARED_MEMORY};
-use crate::traced::{DATA, PROJECT};
+use crate::mounts::{DATA, DEVICE_LINKS, DEVICES, PROJECT, SHARED_MEMORY};
 
 /// The name of the base in the node's own folder.
 pub(super) const BASE: &str = "base";

@@ -33,7 +33,7 @@ pub struct Container {
     pub workdir: PathBuf,
     /// Ordered by place, so that a folder comes before what lies in it.
     pub attached: Vec<Attached>,
-    /// Whether the project appears at [`PROJECT`](crate::traced::PROJECT).
+    /// Whether the project appears at [`PROJECT`](crate::mounts::PROJECT).
     pub sees_project: bool,
 }
 

@@ -11,8 +11,7 @@ use std::path::{Path, PathBuf};
 
 use super::base::BASE;
 use super::{Container, Source, host_path};
-use crate::mounts::{DEVICES, SHARED_MEMORY};
-use crate::traced::{DATA, MEMORY_BYTES, PROJECT};
+use crate::mounts::{DATA, DEVICES, MEMORY_BYTES, PROJECT, SHARED_MEMORY};
 
 /// These two lie in the node's own folder.
 const ROOT: &str = "root";

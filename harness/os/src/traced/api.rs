@@ -97,7 +97,5 @@ impl std::error::Error for Unsupported {}
 
 /// The cores that a machine appears to have. With one, many runtimes would start no second worker.
 pub const CORES: usize = 2;
-/// The memory that a machine appears to have.
-pub const MEMORY_BYTES: u64 = 4 << 30;
 /// The user and the group of all programs without an image. Several servers refuse to run as root.
 pub const USER: u32 = 1000;

@@ -36,13 +36,14 @@ mod tests;
 mod tracer;
 
 pub use self::api::{
-    CORES, ChildId, Command, MEMORY_BYTES, MachineId, MachineSpec, Settings, Sink, Stream, USER, Unsupported,
+    CORES, ChildId, Command, MachineId, MachineSpec, Settings, Sink, Stream, USER, Unsupported,
 };
 pub use self::handle::{Programs, support};
-pub use self::layout::{DATA, Layout, MACHINES, PROJECT};
+pub use self::layout::{Layout, MACHINES};
 #[cfg(traces_programs)]
 pub(crate) use self::{
     host::{Argument, Buffer, Memory, Plain, Puppet, SignalSet, bytes_of, raw_call},
     parts::Parts,
     tracer::{Blocked, Call, Kernel, Next, Only, Outcome, ProcessId, Rule, rules},
 };
+pub use crate::mounts::{DATA, MEMORY_BYTES, PROJECT};

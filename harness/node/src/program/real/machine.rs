@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::{OptionFuture, join3};
 use regatta_os::traced::PROJECT;
+use regatta_scenario::Scenario;
 use regatta_text::files;
 use rustix::process::{
     Pid, Signal, WaitOptions, kill_process, kill_process_group, test_kill_process_group, waitpgid,
@@ -24,11 +25,10 @@ use super::processes::Processes;
 use super::spent::SpentTime;
 use super::timed_output::TimedOutput;
 use crate::behaviour::Lines;
-use crate::behaviour::Setup;
 use crate::behaviour::machine::{Command, Group, Machine, Spawned, Stdout};
+use crate::behaviour::{Setup, SharedState};
 use crate::image::Defaults;
 use crate::program::files::CommandFiles;
-use crate::world::RunContext;
 
 /// The variables that a command gets from the harness. Others would make a run depend on the shell that has started it.
 const INHERITED: [&str; 3] = ["PATH", "HOME", "LANG"];
@@ -54,9 +54,13 @@ impl Setup {
 }
 
 /// The machine of a node in namespaces, if that node runs an image.
-pub(crate) fn machine_with_image(context: &RunContext, node: &str) -> Option<Arc<dyn Machine>> {
-    context.scenario.images().find(|(of, ..)| *of == node)?;
-    let image = context.shared.folders.root().and_then(|all_data| ImageRoot::read(&all_data, node));
+pub(crate) fn machine_with_image(
+    scenario: &Scenario,
+    shared: &SharedState,
+    node: &str,
+) -> Option<Arc<dyn Machine>> {
+    scenario.images().find(|(of, ..)| *of == node)?;
+    let image = shared.folders.root().and_then(|all_data| ImageRoot::read(&all_data, node));
     Some(Arc::new(RealMachine(Some(image.expect("the harness has written it before it started the node")))))
 }
 

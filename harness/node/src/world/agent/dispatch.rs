@@ -111,7 +111,9 @@ impl Agent {
         let (name, shared) = (&context.scenario.nodes[index].name, context.shared.clone());
         let setup = Setup {
             workers: platform.workers(),
-            own_machine: platform.simulated_machine().or_else(|| machine_with_image(context, name)),
+            own_machine: platform
+                .simulated_machine()
+                .or_else(|| machine_with_image(&context.scenario, &context.shared, name)),
             ..context.setup(index, starts_before)
         };
         context.behaviours.register_factories(&node, &setup);

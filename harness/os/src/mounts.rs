@@ -22,7 +22,7 @@ pub const RUN: &str = "/run";
 /// The same, in memory.
 pub const SHARED_MEMORY: &str = "/dev/shm";
 
-/// The devices of the host that a node with a root of its own gets.
+/// The devices of the host that a node gets in its own root.
 pub(crate) const DEVICES: [&str; 6] =
     ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
 /// The links beside them, with their targets.

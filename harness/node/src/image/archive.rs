@@ -82,7 +82,8 @@ impl Archive {
             let entry =
                 entry.map_err(|error| if members.is_empty() { no_archive() } else { error.into() })?;
             let path = plain(&entry.path()?);
-            let (offset, bytes) = (entry.raw_file_position(), entry.size());
+            let offset = entry.raw_file_position();
+            let bytes = entry.size();
             if bytes > BYTES_MAX {
                 return Err(ImageError::TooLarge(BYTES_MAX_TEXT));
             }

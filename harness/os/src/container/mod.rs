@@ -1,4 +1,4 @@
-//! The files of a node that runs an image, for each world in which a node has mounts of its own.
+//! The files of a node that runs an image, for each world in which a node has its own mounts.
 //!
 //! Its root is an overlay of three layers. The unpacked image lies at the bottom. Above it is the node's *base*, a small folder
 //! with `/etc/hosts` and a place for each mount. Writes go to a tmpfs on top, so each start of the node gets a new container.

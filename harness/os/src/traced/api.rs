@@ -44,7 +44,7 @@ pub struct MachineSpec {
     pub sync_times: Box<dyn Fn() -> [Duration; 2] + Send + Sync>,
 }
 
-/// A program to start in a process group of its own: in the data folder of a machine, or in the working folder of its image.
+/// A program to start in a new process group: in the data folder of a machine, or in the working folder of its image.
 pub struct Command {
     /// The first names the program. Without a slash, it is searched in the `PATH` of `env`.
     pub arguments: Vec<OsString>,

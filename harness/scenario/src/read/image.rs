@@ -43,7 +43,7 @@ pub(super) fn image(f: &Fields<'_>, commands: &Commands<'_>) -> Option<Image> {
 pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     let mut nodes = BTreeSet::new();
     if let Some((node, ..)) = scenario.images().find(|(node, ..)| !nodes.insert(*node)) {
-        let help = "give each image a node of its own; a process without `image` runs in that of its node";
+        let help = "give each image its own node; a process without `image` runs in the image of its node";
         f.report("process", format!("two processes on `{node}` name an image"), help);
     }
 }

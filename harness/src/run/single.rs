@@ -111,6 +111,14 @@ fn play(options: &RunOptions, report: &mut RunReport) {
 
     let images = match NodeImages::of(&scenario, &options.images) {
         Ok(images) => images,
+        // Ctrl-C also ends the engine's command, which says nothing about the image.
+        Err(_) if options.is_stopped() => {
+            return report.add(
+                Outcome::Interrupted,
+                Subject::Interrupted,
+                "while it got its images".to_owned(),
+            );
+        }
         Err(unusable) => return report.add(Outcome::Unsupported, Subject::World, unusable.to_string()),
     };
 

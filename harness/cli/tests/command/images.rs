@@ -1,6 +1,7 @@
 //! Programs that run from an image: what they see, what outlives a restart, and what a replay depends on.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use regatta_scenario::exit::{BAD_FILE, EXPECTATION_FAILED as FAIL, PASS, UNSUPPORTED};
@@ -275,6 +276,19 @@ fn a_replay_needs_only_the_image_and_the_mounts_and_says_which_has_changed() {
     SavedImage::with_shell().file("/new", "").save(&idle(), &moved.path().join("app.tar"));
     as_other_user(&moved, "replay", "app.tar")
         .expect(FAIL, &["not the same as in the stored run: the image"]);
+}
+
+#[test]
+fn an_interruption_of_the_engine_is_no_missing_image() {
+    let folder = Folder::new();
+    write(&folder, "step = [{ sleep = '1s' }]", "image = 'app'");
+    let engine = "#!/bin/sh\n[ $1 = image ] && kill -INT $PPID && /bin/sleep 1\nexit 130";
+    let engine = folder.write("docker", engine);
+    fs::set_permissions(engine, Permissions::from_mode(0o755)).expect("a mode");
+
+    let mut command = folder.command();
+    command.args(RUN.split(' ')).env("PATH", folder.path()).env("XDG_CACHE_HOME", folder.path());
+    Ended::from(command.output().expect("it starts")).expect(130, &["while it got its images"]);
 }
 
 #[test]

@@ -105,8 +105,8 @@
 //! | count the allocations of a load | [`load::allocation`] |
 //! | run a scenario from a program | [`run`] |
 //!
-//! In the repository, `docs/SCENARIOS.md` is the reference of scenario files, and `docs/SERVICE.md` leads from
-//! an empty crate to a tested service.
+//! In the repository, `docs/SCENARIOS.md` is the reference of scenario files, and `docs/TOKIO.md` adds a suite to
+//! a crate and finds a first bug.
 
 pub mod behaviour;
 mod cli;

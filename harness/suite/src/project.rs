@@ -134,7 +134,7 @@ impl Target {
 
 /// The error of an option that needs a suite, in a project without one.
 pub fn no_suite(option: &str) -> Error {
-    let why = "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
+    let why = "builds the suite of this project at another revision, and there is none: see docs/TOKIO.md";
     format!("{option} {why}").into()
 }
 

@@ -14,6 +14,9 @@ pub mod entities;
 /// shows. Outside a run neither the condition nor the arguments are evaluated, and a build without the harness contains
 /// no code for them.
 ///
+/// This macro, `sometimes!` and `fault_point!` work in every world: in processes, and in the tokio tasks and blocking
+/// tasks that they spawn. On a thread that the service starts itself, they work only if that thread is simulated.
+///
 /// ```
 /// fn withdraw(balance: &mut i64, amount: i64) {
 ///     *balance -= amount;
@@ -69,6 +72,8 @@ macro_rules! sometimes {
 /// This is `false`, except in a run of the harness whose scenario sets `fault_points`. There the seed switches on about
 /// half of the points, by their names, and each of those fires with the chance that the scenario gives. In a build
 /// without the harness it is the constant `false`.
+///
+/// Fault points stop firing at the step `heal = "all"`, in the calm phase, and when the audits begin.
 ///
 /// ```
 /// let batch_max = if regatta::fault_point!("batches are tiny") { 1 } else { 1024 };

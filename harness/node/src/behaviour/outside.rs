@@ -17,6 +17,9 @@ use crate::history::Spawners;
 /// The way there and the way back each take 1 to 20 ms. With `fault_points`, which `regatta explore` sets, a request is also
 /// refused, slow, handled twice, handled although its answer is lost, or handled long after it has failed.
 ///
+/// In `sim` and `inproc`, all nodes share one fake, which survives their restarts. In the other worlds, each start of a node
+/// gets a new fake.
+///
 /// ```
 /// use std::collections::BTreeMap;
 /// use std::sync::Arc;

@@ -97,6 +97,10 @@ impl Behaviours {
     ///
     /// On a simulated node with `threads = true`, it gets a runtime with two workers, as from `#[tokio::main]`.
     ///
+    /// The service may call `std::panic::set_hook` at any time. The harness records each panic first, and then calls that hook. In
+    /// `sim` and `inproc`, all nodes share the hook that was set last. A service that keeps the result of `take_hook` must pass each
+    /// panic on to it, or the harness can miss a panic. `inproc` does not record the panics of threads that a service starts.
+    ///
     /// In `sim`, such a service needs Linux with a dynamically linked glibc. Elsewhere, its simulated tests are ignored.
     pub fn add_service<F, E>(
         &mut self,
@@ -166,6 +170,7 @@ impl Behaviours {
     /// The world `inproc` cannot end a thread, so it does not support such a service.
     ///
     /// A program ends when its `main` returns. So the run is invalid if the function returns and its threads go on serving.
+    /// Join those threads. If the real `main` goes on where the function ends, end the function with `loop { thread::park() }`.
     pub fn add_program<R: MainOutput>(
         &mut self,
         name: impl Into<String>,

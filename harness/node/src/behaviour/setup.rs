@@ -127,7 +127,7 @@ impl Setup {
     /// The run's one value of this type, which starts as its default and outlives restarts of nodes. It stands in for
     /// something outside of the cluster, such as a database.
     ///
-    /// In the world `process`, each start of a node has its own.
+    /// Only `sim` and `inproc` share the value. In the other worlds, each start of a node gets a new value.
     #[must_use]
     pub fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.shared.common.of()

@@ -85,8 +85,8 @@
 //! | tell the test harness what must hold, and where to inject faults | [`always!`], [`sometimes!`], [`fault_point!`] |
 //! | replace the socket or the clock | [`net`], [`Clock`] |
 //!
-//! In the repository, `docs/SEMANTICS.md` states what a program may rely on. The crate `regatta-harness` tests a
-//! service under partitions and crashes.
+//! In the repository, `docs/MESSAGES.md` and `docs/CLUSTER.md` state what a program may rely on. The crate
+//! `regatta-harness` tests a service under partitions and crashes.
 //!
 //! # Cargo features
 //!

@@ -1,5 +1,5 @@
 //! What `regatta explore` does without a scenario file: a random client uses the public API of the runtime, and a model of
-//! `docs/SEMANTICS.md` judges what it saw.
+//! `docs/MESSAGES.md` and `docs/CLUSTER.md` judges what it saw.
 //!
 //! This crate is internal, and any release may change its API.
 //!

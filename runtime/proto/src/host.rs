@@ -59,10 +59,10 @@ pub trait Host {
 /// Why a dial made no connection. Nothing that was meant for the connection has been sent.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConnectError {
-    /// The address is this node's own.
+    /// The address is this node's own. No connection was made.
     #[error("{0} is this node's own address")]
     SelfDial(SocketAddr),
-    /// The address cannot be dialled.
+    /// The address cannot be dialled. No connection was made.
     #[error("cannot dial {addr}: {detail}")]
     Address {
         /// The address.
@@ -71,25 +71,25 @@ pub enum ConnectError {
         detail: String,
     },
     /// One side does not trust the other's certificate. Both need certificates of the same CA, the same secret,
-    /// or the same shared identity.
+    /// or the same shared identity. No connection was made.
     #[error("no mutual trust: {0}")]
     NotTrusted(String),
-    /// A node's name does not match its certificate, or is already taken.
+    /// A node's name does not match its certificate, or is already taken. No connection was made.
     #[error("wrong identity: {0}")]
     Identity(String),
-    /// The peer speaks another protocol or version, or belongs to another cluster.
+    /// The peer speaks another protocol or version, or belongs to another cluster. No connection was made.
     #[error("incompatible peer: {0}")]
     Incompatible(String),
-    /// The peer refused the connection.
+    /// The peer refused the connection. No connection was made.
     #[error("the peer refused the connection: {0}")]
     Refused(String),
-    /// The peer did not answer in time: it is down, unreachable, or not a node.
+    /// The peer did not answer in time: it is down, unreachable, or not a node. No connection was made.
     #[error("no answer from {0} in time")]
     Timeout(SocketAddr),
-    /// The connection was lost during the handshake.
+    /// The connection was lost during the handshake. No connection was made.
     #[error("the connection was lost during the handshake: {0}")]
     Lost(String),
-    /// This node was shut down.
+    /// This node was shut down. No connection was made.
     #[error("this node was shut down")]
     Shutdown,
 }

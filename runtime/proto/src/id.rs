@@ -103,7 +103,7 @@ macro_rules! text {
 
 text! {
     /// The name of a node: one DNS label, `[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?`, unique among the running
-    /// nodes of a cluster.
+    /// nodes of a cluster. The name `member` is reserved.
     NodeName, |text| {
         label(text)?;
         if text == RESERVED_LABEL { Err(ParseIdError::Reserved(text.into())) } else { Ok(()) }

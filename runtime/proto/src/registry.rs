@@ -21,6 +21,18 @@ pub struct Owner {
 /// Orders the holders of a confirmed name: each later holder has a higher token, on any node. Pass it to the
 /// resource that the holder writes to, and have the resource reject tokens lower than the highest it has
 /// seen.
+///
+/// Tokens are based on wall clocks. With majorities, votes are kept in memory:
+///
+/// - If a majority of the nodes restarts within one lease, tokens keep growing only if the wall clocks agree.
+/// - A node whose wall clock is more than 60 s ahead of the voters' clocks gets no votes.
+/// - If the voters' clocks are ahead too, they accept a token that lies in the future. After their clocks are
+///   corrected, they grant that name to no other process until they restart or the token's time arrives.
+///
+/// With a roster, tokens grow even if wall clocks are wrong, as long as the database loses no commit. After a
+/// lost commit, the later holder still gets the higher token if its node has seen the earlier token, or if its
+/// wall clock has passed the time in that token. When a cluster moves to a roster, the first token is higher
+/// than all tokens from majorities, unless the clock of its node is behind the clocks of the old voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FencingToken(u64);
 

@@ -52,24 +52,26 @@ impl ChildStart {
 /// Why a remote spawn started no process.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SpawnRefusal {
-    /// There is no factory of this name.
+    /// There is no factory of this name. No child runs.
     #[error("no such factory")]
     NoFactory,
-    /// The caller's node has no right to use the factory, or to register the name. The factory may not exist.
+    /// The caller's node has no right to use the factory, or to register the name. The factory may not exist. No child
+    /// runs.
     #[error("access denied")]
     Denied,
-    /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node or its runtime is shutting down.
+    /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node or its runtime is
+    /// shutting down. No child runs.
     #[error(
         "it is joining or leaving, or the rate limit or the quota of processes is exceeded; try again later"
     )]
     Limited,
-    /// The factory of a server cannot read its arguments.
+    /// The factory of a server cannot read its arguments. No child runs.
     #[error("the factory rejected its arguments: {}", .0.escape_debug())]
     BadArgs(String),
-    /// The factory panicked.
+    /// The factory panicked. No child runs.
     #[error("the factory panicked: {}", .0.escape_debug())]
     Panicked(String),
-    /// The global name is taken, or the node cannot register more names.
+    /// The global name is taken, or the node cannot register more names. No child runs.
     #[error("the global name for the process is taken")]
     NameTaken,
 }

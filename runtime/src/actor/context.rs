@@ -254,7 +254,8 @@ impl Context {
 
     /// Sends a message in a single datagram: it may be lost or reordered, but is never duplicated. Never waits.
     ///
-    /// Between nodes about 1,100 bytes fit. [`SendError::TooLarge`] has the exact limit.
+    /// Between nodes about 1,100 bytes fit. [`SendError::TooLarge`] has the exact limit. The message is also lost if
+    /// there is no room to queue it, which `NodeStats::datagrams_dropped` counts.
     ///
     /// # Errors
     /// [`SendError`]; the message was not sent.
@@ -265,7 +266,8 @@ impl Context {
     /// Like [`send`](Self::send), but completes when the message is in the receiver's mailbox, or after `timeout`.
     ///
     /// It does not tell whether the receiver reads the message. If the future is dropped, the message is either sent as a
-    /// whole or not at all.
+    /// whole or not at all. A full mailbox that drops the message under `DropNewest` or `DropOldest` still acknowledges
+    /// it.
     ///
     /// # Errors
     /// [`AckError`], which tells whether the message may have been delivered.
@@ -366,6 +368,9 @@ impl Context {
     ///
     /// Returns whether the process was alive, or the signal is on its way to another node. A process that exits itself
     /// ends at its next await point.
+    ///
+    /// If several signals would end a process, the first signal determines the exit reason. It also takes precedence
+    /// over a value that the body returns afterwards.
     pub fn exit(&self, pid: Pid, reason: ExitReason) -> bool {
         self.runtime().exit_from(self.pid(), pid, reason)
     }

@@ -7,24 +7,25 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// The process has ended, or no process has the name.
+    /// The process has ended, or no process has the name. The message was not delivered.
     #[error("no such process")]
     NoProc,
-    /// The receiver's mailbox is full, and its policy is to reject. It may have room again later.
+    /// The receiver's mailbox is full, and its policy is to reject. It may have room again later. The message was not
+    /// delivered.
     #[error("the receiver's mailbox is full")]
     MailboxFull,
-    /// There is no connection to the receiver's node.
+    /// There is no connection to the receiver's node. The message was not sent.
     #[error("no connection to the receiver's node")]
     NoConnection,
-    /// The pid is from an earlier start of its node. That process is gone for good.
+    /// The pid is from an earlier start of its node. That process is gone for good. The message was not sent.
     #[error("the pid is from an earlier start of its node")]
     StaleIncarnation,
     /// Too much is queued for the receiver's node, or the node is being dialled
     /// ([`connect_all(false)`](crate::cluster::ClusterNodeBuilder::connect_all)). Only operations that do not wait, or
-    /// wait with a timeout, fail with this.
+    /// wait with a timeout, fail with this. The message was not sent.
     #[error("the receiver's node is not ready for more messages")]
     Busy,
-    /// The body is larger than the connection accepts.
+    /// The body is larger than the connection accepts. The message was not sent.
     #[error("a body of {len} bytes exceeds the limit of {max}")]
     TooLarge {
         /// The body's length in bytes.
@@ -33,13 +34,14 @@ pub enum SendError {
         max: usize,
     },
     /// This node has no right to send to the receiver, which may not exist. Only calls and acknowledged messages
-    /// report this; the receiver's node drops other messages.
+    /// report this; the receiver's node drops other messages. The message was not delivered.
     #[error("access denied by the receiver's node")]
     Denied,
-    /// This node has exceeded the rate of calls that the receiver's node allows it. A later call may succeed.
+    /// This node has exceeded the rate of calls that the receiver's node allows it. A later call may succeed. This call
+    /// was not delivered.
     #[error("the rate limit of the receiver's node is exceeded; try again later")]
     Limited,
-    /// The name is not valid: it must have 1 to 255 bytes and no control characters.
+    /// The name is not valid: it must have 1 to 255 bytes and no control characters. The message was not sent.
     #[error("invalid name: use 1 to 255 bytes without control characters")]
     BadName,
 }
@@ -83,16 +85,16 @@ impl AckError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RegisterError {
-    /// A live process has the name.
+    /// A live process has the name. Nothing was registered.
     #[error("the name is taken by {by}")]
     Taken {
         /// The process that has it.
         by: Pid,
     },
-    /// The process has ended, or belongs to another runtime.
+    /// The process has ended, or belongs to another runtime. Nothing was registered.
     #[error("no such process in this runtime")]
     NoProc,
-    /// The name is not valid: it must have 1 to 255 bytes and no control characters.
+    /// The name is not valid: it must have 1 to 255 bytes and no control characters. Nothing was registered.
     #[error("invalid name: use 1 to 255 bytes without control characters")]
     BadName,
 }

@@ -45,7 +45,8 @@ impl Runtime {
     /// Adds a process of this runtime to a group.
     ///
     /// A process may join a group many times, and is a member until it has left as many times. Its memberships end with
-    /// it.
+    /// it. Processes of this node learn of its end only after it has left its groups, but a process on another node can
+    /// get the `Down` first.
     ///
     /// Other nodes list a process at most 1,024 times in one group.
     ///
@@ -141,6 +142,9 @@ impl Runtime {
     /// The message goes to each node once, and that delivers it to the members that it has when the message arrives. The
     /// call waits while too much is queued for a node, but never for a mailbox. Called within a process, the message keeps
     /// its place among the others that the process sends.
+    ///
+    /// A node knows the members only on the nodes that it is connected to. So without the full mesh, its first send to
+    /// any group dials all other nodes, and the report counts each of them as failed until it is connected.
     pub fn send_group(
         &self,
         group: impl AsRef<str>,

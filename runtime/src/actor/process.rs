@@ -12,6 +12,9 @@ use super::join::Join;
 use super::runtime::Runtime;
 
 /// What a body may return, converted to the exit reason of its process.
+///
+/// `()` and `Ok(())` become `Normal`, `Err(error)` becomes `Custom` with the error's text, and an [`ExitReason`] is
+/// used as it is.
 pub trait IntoExitReason {
     /// The exit reason.
     fn into_exit_reason(self) -> ExitReason;
@@ -82,7 +85,8 @@ impl ProcessHandle {
     }
 
     /// Ends the process with [`ExitReason::Killed`], which cannot be trapped: its body is dropped at its current await
-    /// point. Does nothing if the process has ended.
+    /// point. Does nothing if the process has ended. The process is alive and has its names until its `Down`, or until
+    /// [`join`](Self::join) returns.
     pub fn kill(&self) {
         exit::kill(&self.cell);
     }

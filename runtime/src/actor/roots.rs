@@ -1,7 +1,8 @@
 //! The roots of a runtime's supervision trees, and the order in which they stop.
 //!
 //! A *root* is a supervisor, a global server or the child of another node's supervisor that has no such process above it. What
-//! is started later may depend on what runs already, so roots stop latest first, as the applications of OTP do.
+//! is started later may depend on what runs already, so roots stop latest first, as the applications of OTP do. Servers that are
+//! roots stop together if no supervisor was started between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -27,10 +27,10 @@ use crate::server::{Server, ServerRef};
 #[derive(Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// No address was given.
+    /// No address was given. The client is not connected.
     #[error("no address was given; give that of at least one node of the cluster")]
     NoAddress,
-    /// The discovery returned an error instead of addresses.
+    /// The discovery returned an error instead of addresses. The client is not connected.
     #[error("the search for nodes failed: {0}")]
     Discovery(io::Error),
     /// The client was not started.

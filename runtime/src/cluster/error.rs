@@ -20,10 +20,11 @@ use crate::server::CodecError;
 #[derive(Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The text is not a valid node name.
+    /// The text is not a valid node name. The node was not started.
     #[error(transparent)]
     Name(#[from] ParseIdError),
-    /// The identity was issued to another name. Use that name, or issue an identity for this one.
+    /// The identity was issued to another name. Use that name, or issue an identity for this one. The node was not
+    /// started.
     #[error("the identity was issued to \"{issued}\" and cannot be used by \"{name}\"")]
     Identity {
         /// The requested name.
@@ -31,7 +32,8 @@ pub enum BindError {
         /// The name in the certificate.
         issued: String,
     },
-    /// The identity is an operator's, which only a [`ClusterClient`](crate::ClusterClient) can use.
+    /// The identity is an operator's, which only a [`ClusterClient`](crate::ClusterClient) can use. The node was not
+    /// started.
     #[error("\"{name}\" needs a certificate with the role node; {issued} can only connect as a client")]
     Role {
         /// The requested name.
@@ -39,10 +41,11 @@ pub enum BindError {
         /// The SPIFFE ID in the certificate.
         issued: String,
     },
-    /// The node's certificate has expired or is revoked, or its CA is not among the node's roots.
+    /// The node's certificate has expired or is revoked, or its CA is not among the node's roots. The node was not
+    /// started.
     #[error("{0}; start the node with a valid certificate")]
     Certificate(#[from] CertificateError),
-    /// The node has the development identity, and other hosts can reach its address.
+    /// The node has the development identity, and other hosts can reach its address. The node was not started.
     #[error(
         "other hosts can reach {addr}, and the node has the development identity; bind a loopback address, give the node \
          its own identity, or allow this with `development(true)` on its builder"
@@ -51,16 +54,16 @@ pub enum BindError {
         /// The address.
         addr: SocketAddr,
     },
-    /// The file of the ACL cannot be used.
+    /// The file of the ACL cannot be used. The node was not started.
     #[error(transparent)]
     Acl(#[from] AclFileError),
-    /// TLS cannot use the identity.
+    /// TLS cannot use the identity. The node was not started.
     #[error("the identity cannot be used: {0}")]
     Tls(String),
-    /// The runtime already belongs to another node.
+    /// The runtime already belongs to another node. The node was not started.
     #[error("the runtime already belongs to another node; each node needs its own")]
     RuntimeInUse,
-    /// The address cannot be bound.
+    /// The address cannot be bound. The node was not started.
     #[error("cannot bind {addr}: {source}")]
     Address {
         /// The address.
@@ -70,19 +73,19 @@ pub enum BindError {
     },
     /// The system cannot start a thread for the network. The node can do without:
     /// [`fallback_driver(false)`](crate::cluster::ClusterNodeBuilder::fallback_driver) and no
-    /// [`spin`](crate::cluster::ClusterNodeBuilder::spin).
+    /// [`spin`](crate::cluster::ClusterNodeBuilder::spin). The node was not started.
     #[error("cannot start a thread for the network: {0}")]
     Thread(#[source] io::Error),
     /// Other nodes cannot dial a wildcard address. Set one that they can with
     /// [`advertise`](crate::cluster::ClusterNodeBuilder::advertise), or leave the full mesh with
-    /// [`connect_all(false)`](crate::cluster::ClusterNodeBuilder::connect_all).
+    /// [`connect_all(false)`](crate::cluster::ClusterNodeBuilder::connect_all). The node was not started.
     #[error("other nodes cannot dial {addr}; set a reachable address with `advertise`")]
     Advertised {
         /// The wildcard address.
         addr: SocketAddr,
     },
     /// [`Limits::message_bytes_max`](crate::Limits::message_bytes_max) is too high. Send larger data in
-    /// pieces.
+    /// pieces. The node was not started.
     #[error("a message limit of {asked} bytes is above the maximum of {max} bytes")]
     MessageBytes {
         /// The requested limit.
@@ -90,10 +93,11 @@ pub enum BindError {
         /// The highest possible limit.
         max: usize,
     },
-    /// The call was not made inside a tokio runtime.
+    /// The call was not made inside a tokio runtime. The node was not started.
     #[error("a node must be started inside a tokio runtime with I/O and time enabled")]
     NoTokio,
-    /// A node with a [roster](crate::cluster::ClusterNodeBuilder::roster) is hidden, or does not connect to all members.
+    /// A node with a [roster](crate::cluster::ClusterNodeBuilder::roster) is hidden, or does not connect to all
+    /// members. The node was not started.
     #[error(
         "a node with a roster must connect to all members; do not set `hidden`, or `connect_all` to false"
     )]
@@ -104,16 +108,17 @@ pub enum BindError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RegisterGlobalError {
-    /// Another process holds the name.
+    /// Another process holds the name. Nothing was registered.
     #[error("the name is taken by a process of \"{node}\"")]
     Taken {
         /// The node of that process.
         node: String,
     },
-    /// The process has ended, or is not on this node.
+    /// The process has ended, or is not on this node. Nothing was registered.
     #[error("no such process on this node")]
     NoProc,
-    /// This node already has as many global names and group memberships as other nodes accept from one node.
+    /// This node already has as many global names and group memberships as other nodes accept from one node. Nothing
+    /// was registered.
     #[error(
         "this node already has {max} global names and group memberships, the most that other nodes accept \
         (Limits::names_per_peer_max, which should be the same on all nodes)"
@@ -122,7 +127,7 @@ pub enum RegisterGlobalError {
         /// The limit, [`Limits::names_per_peer_max`](crate::Limits::names_per_peer_max).
         max: usize,
     },
-    /// The text is no process name.
+    /// The text is no process name. Nothing was registered.
     #[error(transparent)]
     BadName(#[from] ParseIdError),
 }
@@ -146,8 +151,6 @@ pub enum ForgetError {
 }
 
 /// Why [`start_on`](crate::ClusterNode::start_on) or [`spawn_remote`](crate::ClusterNode::spawn_remote) did not return a process.
-///
-/// After the last three, a process may have been started.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SpawnError {
@@ -169,16 +172,16 @@ pub enum SpawnError {
         /// The process that has the name.
         by: Pid,
     },
-    /// `init` returned this reason or panicked, or the server was ended before `init` returned.
+    /// `init` returned this reason or panicked, or the server was ended before `init` returned. The server has ended.
     #[error("the server did not start: {0}")]
     Init(ExitReason),
-    /// The node's reply was not one to a spawn.
+    /// The node's reply was not one to a spawn. A process may have been started.
     #[error("the node's reply was not understood; a process may have been started")]
     BadReply,
-    /// The connection was lost before the reply arrived.
+    /// The connection was lost before the reply arrived. A process may have been started.
     #[error("the connection to the node was lost; a process may have been started")]
     ConnectionLost,
-    /// No reply arrived in time.
+    /// No reply arrived in time. A process may have been started, or may still start.
     #[error("no reply in time; a process may have been started")]
     Timeout,
 }

@@ -125,7 +125,8 @@ impl ClusterNode {
     }
 
     /// Sends a message to the process that holds a global name, wherever it runs. Like [`send`](Self::send),
-    /// it may wait for room in the queue to the process's node.
+    /// it may wait for room in the queue to the process's node. If the name has just been withdrawn, the send
+    /// can succeed although no process gets the message.
     ///
     /// # Errors
     /// [`SendError`]. The message was not sent.

@@ -210,7 +210,9 @@ impl ClusterNode {
     /// The cluster as this node sees it: its members, and which pairs of them are cut off from each other.
     /// Nodes that hear each other converge on the same view. A hidden node sees the view of the others.
     ///
-    /// Hidden nodes appear in no view, and nodes with `connect_all(false)` appear in no cut.
+    /// Hidden nodes appear in no view, and nodes with `connect_all(false)` appear in no cut. If a node starts during a
+    /// partition, it and a member that it reaches only through others may lack each other in their views until the
+    /// partition ends.
     #[must_use]
     pub fn view(&self) -> ClusterView {
         self.core().read_engine(regatta_proto::engine::Engine::view)
@@ -278,6 +280,10 @@ impl ClusterNode {
     /// [Unique processes](Self::run_unique), supervision trees and [global servers](Runtime::start_global) first get 5 s to end.
     /// The runtime and its other processes continue without the cluster. Calls in flight are not waited for:
     /// [`leave`](Self::leave) does that.
+    ///
+    /// Peers have [`Limits::leave_timeout`](crate::Limits::leave_timeout) to acknowledge the last messages, and up to
+    /// 800 ms more over TCP. A slower peer may miss some messages. It may also miss the goodbye, and then reports this
+    /// node as down instead of left.
     pub fn shutdown(&self) {
         self.core().shutdown_in_order();
     }

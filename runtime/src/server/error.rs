@@ -88,20 +88,21 @@ impl CallError {
 #[derive(Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A live process has the name that the server was to register.
+    /// A live process has the name that the server was to register. The server does not run.
     #[error("the name is taken by {by}")]
     Taken {
         /// The process that has the name.
         by: Pid,
     },
-    /// The name is not valid: it must have 1 to 255 bytes and no control characters.
+    /// The name is not valid: it must have 1 to 255 bytes and no control characters. The server does not run.
     #[error("invalid name: use 1 to 255 bytes without control characters")]
     BadName,
     /// No node that could run the process is connected and ready. Contains each node with its error. A supervisor tries
-    /// again, and does not count that as restarts.
+    /// again, and does not count that as restarts. A process may still run on a node that has not answered, until its
+    /// link ends it.
     #[error("no node that could run it is connected and ready: {0}")]
     Unreachable(String),
-    /// `init` returned this reason or panicked, or the process was ended before `init` returned.
+    /// `init` returned this reason or panicked, or the process was ended before `init` returned. The process has ended.
     #[error("the server did not start: {0}")]
     Init(ExitReason),
 }

@@ -14,15 +14,24 @@ impl Runtime {
     ///
     /// A node with seeds, a roster or `expect_nodes` first waits, without a limit, until it has found its peers.
     ///
+    /// It must know the names of the nodes that it has found, and it waits only once:
+    ///
+    /// - With `expect_nodes`, it waits until it reaches more than half of those nodes.
+    /// - With a roster, it waits until it is listed there, and reaches the members that joined before it.
+    /// - With seeds, it waits until it is connected to a member, or has tried each seed once.
+    ///
     /// `init` runs after all connected nodes know the name, or have not answered within
     /// [`Limits::call_timeout`](crate::Limits::call_timeout). So if connected nodes start servers under one name at the same
-    /// time and all of them answer, exactly one of the servers runs its `init`.
+    /// time and all of them answer, exactly one of the servers runs its `init`. The name resolves only once a start has won it.
+    /// Right after a take-over, a node that has not yet heard of the previous holder's end still resolves the name to that
+    /// holder.
     ///
     /// Each side of a network partition can start a server under the name. When the sides meet, the later server handles the
     /// requests that it has, runs [`Server::terminate`], and ends with the custom reason `global name lost`. If two servers must
     /// never run at once, use [`run_unique_server`](crate::ClusterNode::run_unique_server).
     ///
-    /// The server stops with [`ExitReason::Shutdown`] when its node leaves or shuts down.
+    /// The server stops with [`ExitReason::Shutdown`] when its node leaves or shuts down. Such a node starts no new global
+    /// server.
     ///
     /// If the future is dropped, the server starts all the same.
     ///

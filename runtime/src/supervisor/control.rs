@@ -123,13 +123,14 @@ pub enum ChildError {
 /// Why a request to a supervisor failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SupervisorError {
-    /// The call failed.
+    /// The call failed. The request may have been carried out if [`CallError::may_have_happened`] says so.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The supervisor did not carry out the request.
+    /// The supervisor did not carry out the request. After [`StartError::Unreachable`], a process may still run on a
+    /// node that has not answered, until its link ends it.
     #[error(transparent)]
     Child(#[from] ChildError),
-    /// The reply was not one to the request: the supervisor has another version.
+    /// The reply was not one to the request: the supervisor has another version. The request may have been carried out.
     #[error("unexpected reply from the supervisor")]
     UnexpectedReply,
 }

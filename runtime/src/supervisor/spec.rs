@@ -77,7 +77,8 @@ pub struct ChildSpec {
 }
 
 impl ChildSpec {
-    /// A process with this body. `body` is called for each start.
+    /// A process with this body. `body` is called for each start. The child has started when `body` has
+    /// returned its future.
     pub fn process<B, F>(id: impl Into<String>, body: B) -> Self
     where
         B: Fn(Context) -> F + Clone + Send + Sync + 'static,
@@ -118,6 +119,9 @@ impl ChildSpec {
     /// While another process has the name, the supervisor goes on without the child, and tries again twice a second. Neither
     /// that nor the loss of the name counts as a restart. So if several nodes supervise this child, one of them runs it, and
     /// another takes over when that node is lost.
+    ///
+    /// A [transient](Restart::Transient) child of a [dynamic](Strategy::Dynamic) supervisor does not wait for the name. It is
+    /// removed, so that a server that was closed on purpose stays closed.
     ///
     /// ```
     /// use regatta::prelude::*;
@@ -181,7 +185,7 @@ impl ChildSpec {
     }
 
     /// Sets how it is stopped. The default is a timeout of 5 seconds, and [`Shutdown::Infinity`] for
-    /// supervisors.
+    /// supervisors. A supervisor that runs as a remote child has the timeout too.
     #[must_use]
     pub fn shutdown(self, shutdown: Shutdown) -> Self {
         Self { shutdown, ..self }

@@ -1,7 +1,7 @@
 //! Large meshes: the cost of many nodes and names, and how fast changes spread, in virtual time.
 //!
-//! `cargo test --release -p regatta --test protocol scale -- --ignored --nocapture` prints the curves of
-//! `docs/SCALE.md`.
+//! `cargo test --release -p regatta --test protocol scale -- --ignored --nocapture` prints how the cost of a
+//! cluster grows with its size.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! The model: the promises of `docs/SEMANTICS.md` as rules over the facts of a run, one file for each part of that page.
+//! The model: the promises of `docs/MESSAGES.md`, `docs/CLUSTER.md` and the runtime's API documentation as rules over
+//! the facts of a run, one file for each topic.
 //!
 //! Many promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
 //!

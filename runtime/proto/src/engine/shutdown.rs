@@ -4,7 +4,8 @@
 //! everything including the end of the streams. A peer reads all received data before it handles the close
 //! frame. Connections that take longer than [`Limits::leave_timeout`](crate::limits::Limits::leave_timeout)
 //! are closed without waiting. Data from peers is still accepted during the shutdown.
-//! A [TCP stream](super::tcp) then lingers until its close frame has arrived.
+//! A [TCP stream](super::tcp) then lingers until its close frame has arrived. The goodbye cannot overtake
+//! earlier data there, so that takes up to 800 ms more.
 
 use std::time::Instant;
 

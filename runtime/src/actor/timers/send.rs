@@ -26,6 +26,9 @@ impl Runtime {
     /// The message is never sent early, and late by at most the resolution of the clock's timers, which is a
     /// millisecond on tokio. If it cannot be sent, there is no error.
     ///
+    /// The message counts as sent by the process that set the timer. Timers that are due at the same time fire in the
+    /// order in which they were set. The timer stays pending until it is due or cancelled, even if `to` has ended.
+    ///
     /// ```
     /// # use regatta::prelude::*;
     /// # use std::time::Duration;

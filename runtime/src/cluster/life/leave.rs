@@ -28,6 +28,10 @@ pub struct LeaveReport {
 }
 
 /// A supervisor has given up or was killed, and nothing could act on that. The text names the supervisor and the cause.
+///
+/// The node does not fail if something outside of the application monitors the supervisor, joins it, traps its exit, or links to
+/// it from another node. That also counts through a chain of links. An application that was started with `start_link` also ends
+/// with its parent, which is no failure.
 #[derive(Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct ApplicationFailed(String);
@@ -63,6 +67,8 @@ impl ClusterNode {
     ///
     /// At the deadline the node goes on to the last step, and logs what it had not finished. It starts to leave when this is
     /// called, and goes on if the future is dropped. A server that awaits it in a handler counts as having work.
+    ///
+    /// A process has no work when it is not running, is not waiting in a call, and has no message to handle.
     ///
     /// ```
     /// # use regatta::{ClusterNode, Identity, Runtime};

@@ -36,7 +36,7 @@ pub struct ConfirmName {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ConfirmNameError {
-    /// Another process holds the name, or is being confirmed as its holder.
+    /// Another process holds the name, or is being confirmed as its holder. The name was not registered.
     #[error("the name is taken by a process of \"{node}\"")]
     Taken {
         /// The node of that process.
@@ -44,7 +44,7 @@ pub enum ConfirmNameError {
     },
     /// Too few nodes had confirmed the name by the deadline. This node is on the minority side of a split, or
     /// most of the others started less than one [`Limits::lease`](crate::Limits::lease) ago. Try again when
-    /// it is connected to more of them.
+    /// it is connected to more of them. The name was not registered.
     #[error("only {granted} of {needed} required nodes confirmed the name by the deadline")]
     NoQuorum {
         /// How many nodes had confirmed it, including this one.
@@ -52,10 +52,11 @@ pub enum ConfirmNameError {
         /// How many are required.
         needed: usize,
     },
-    /// The node does not [know the size of its cluster](ClusterNode::knows_cluster_size).
+    /// The node does not [know the size of its cluster](ClusterNode::knows_cluster_size). The name was not registered.
     #[error("{UNKNOWN_SIZE}")]
     UnknownSize,
-    /// This node already has as many global names and group memberships as other nodes accept from one node.
+    /// This node already has as many global names and group memberships as other nodes accept from one node. The name
+    /// was not registered.
     #[error(
         "this node already has {max} global names and group memberships, the most that other nodes accept"
     )]
@@ -63,22 +64,23 @@ pub enum ConfirmNameError {
         /// The limit, [`Limits::names_per_peer_max`](crate::Limits::names_per_peer_max).
         max: usize,
     },
-    /// The process has ended, or is not on this node.
+    /// The process has ended, or is not on this node. The name was not registered.
     #[error("no such process on this node")]
     NoProc,
-    /// The node was shut down.
+    /// The node was shut down. The name was not registered.
     #[error("this node was shut down")]
     Shutdown,
-    /// The text is not a valid process name.
+    /// The text is not a valid process name. The name was not registered.
     #[error(transparent)]
     BadName(#[from] ParseIdError),
     /// The [roster](crate::cluster::Roster) had not listed the name by the deadline. [`ClusterNode::readiness`] tells whether the
-    /// node is still joining or stands aside; otherwise the database has failed or is slow.
+    /// node is still joining or stands aside; otherwise the database has failed or is slow. The name was not
+    /// registered.
     #[error(
         "the roster has not confirmed the name by the deadline; try again when the node is ready and reaches its database"
     )]
     NoRoster,
-    /// The roster has as many names as it may.
+    /// The roster has as many names as it may. The name was not registered.
     #[error(
         "the roster already has {max} confirmed names; release some, or raise `Limits::confirmed_names_max`"
     )]

@@ -31,6 +31,9 @@ impl ClusterNode {
     ///
     /// Registering a name that the process already has succeeds.
     ///
+    /// A hybrid logical clock decides which registration is earlier, with ties broken by incarnation and then by node
+    /// name. While a partition heals, a node that is not yet connected to the winner may briefly see no holder.
+    ///
     /// ```
     /// # use regatta::prelude::*;
     /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -29,6 +29,11 @@ impl ClusterNode {
     /// waits for, and tries again twice a second for as long as it takes. It waits up to 30 s for a factory that is not
     /// registered yet, or for a name that the child was refused. After that, each attempt counts as a restart.
     ///
+    /// If the nodes have different causes, the longest wait applies. But if the factory or `init` fails on any node, the
+    /// child waits at most 30 s for the other nodes, so that an absent node does not hide a broken child. If the child's
+    /// previous process still has a name or children, as after a lost connection, `init` is first tried after 30 s.
+    /// `start_child` and `restart_child` do not retry, but return the cause.
+    ///
     /// The nodes share [`Limits::call_timeout`](crate::Limits::call_timeout) to answer, so that a slow one does not keep
     /// the next from being tried. `init` may take any time.
     ///

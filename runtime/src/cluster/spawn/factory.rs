@@ -31,7 +31,8 @@ impl ClusterNode {
     /// The factory spawns one process and returns its pid. Processes that it spawns run only after it has
     /// returned and the caller's link and monitor are in place. If it panics, the caller gets an error.
     ///
-    /// The factory may hold a clone of the node. It is dropped when the node or its runtime has shut down.
+    /// The factory may hold a clone of the node. It is dropped when the node or its runtime has shut down. Dropping
+    /// your own handles then does not end the node, so call [`shutdown`](Self::shutdown) or [`leave`](Self::leave).
     ///
     /// # Panics
     /// If `name` is invalid: it must have 1 to 255 bytes and no control characters.

@@ -48,6 +48,9 @@ impl ClusterNode {
     /// ([`register_spawnable`](Self::register_spawnable)). The returned pid works like a local one. This does not wait
     /// for the `init` of a server, as [`start_on`](Self::start_on) does.
     ///
+    /// The arguments for another node can have up to 64 KiB, or
+    /// [`Limits::message_bytes_max`](crate::Limits::message_bytes_max) if that is smaller.
+    ///
     /// ```
     /// # use regatta::prelude::*;
     /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -81,6 +84,8 @@ impl ClusterNode {
     /// removed, and a child that was to be linked gets an exit signal with `NoConnection`, unless the caller has linked
     /// to it in the meantime. If the caller has ended, that signal has `NoProc`. A caller that has only dropped the
     /// future still gets its link and its monitor.
+    ///
+    /// The caller is not the child's parent, so a linked server that traps exits outlives the caller.
     ///
     /// # Errors
     /// As [`spawn_remote`](Self::spawn_remote), with the deadline from `options`.

@@ -16,6 +16,10 @@
 //! same voters. Nodes that join during a split are known to one side only; to be safe against that too,
 //! configure the number of voters ([`Engine::expect_voters`](crate::engine::Engine::expect_voters)).
 //!
+//! If two clusters that each have a holder merge, both holders keep the name until their current leases
+//! expire. Only a holder with a majority of the merged cluster can renew. A minority can become a majority if
+//! a split outlasts `forget_after` and a node moves from one side to the other during it.
+//!
 //! # Why a rival cannot starve the holder
 //! A new holder may need a voter that had voted for its rival. From the first renewal on, that voter refuses the
 //! rival, which then releases the vote. A rival that is cut off cannot, so the voter also grants the renewal once the

@@ -11,6 +11,20 @@
 //! signals until the body is complete. On a path that holds more than a lane's window, a backlog of smaller frames travels
 //! in the same way, in *batches*, if the peer takes them.
 //!
+//! Control messages never wait behind signals. Flows with at most 4 KiB queued go next, and can use at least half of
+//! the path. A reply is in the flow of its server, and an exit or `Down` is in the flow of the process that ended.
+//!
+//! Senders still delay each other in these cases:
+//!
+//! - A lost packet delays every sender on its lane until the packet is retransmitted.
+//! - A body above 4 MiB is sent alone. It waits for all other bodies above 64 KiB, and they wait for it.
+//! - A sender's first small message does not show that a flood follows. If a thousand senders begin at once, other
+//!   small messages wait until those first messages are sent, which takes seconds on a slow path. So can a sender that
+//!   queues several messages just as dozens of senders begin, unless it has sent beside a full queue before.
+//! - While floods fill the reserve, small senders share only its last eighth.
+//! - If more than 4,096 senders have something queued, the additional senders share queues.
+//! - If the path's bandwidth drops sharply, the data in flight is lost, and all signals wait while it is retransmitted.
+//!
 //! | File | Job |
 //! |---|---|
 //! | `half` | [`Sender`]: takes what processes have queued, and handles QUIC's events |

@@ -1,6 +1,9 @@
-//! `regatta ui`: a local web page for scenarios, a live cluster and stored results. `docs/UI.md` is its manual.
+//! `regatta ui`: a local web page for scenarios, a live cluster and stored results. `docs/FAILURES.md` introduces it.
 //!
 //! This crate is internal, and any release may change its API.
+//!
+//! The server keeps the last 8 runs. A page shows the first 8 global names of each node, the first 60 seeds of each outcome,
+//! and 12 processes of a watched node. A trace shows the next 12 messages of a process, or those of the next 5 s.
 //!
 //! Every page is a function from the server's state and the query of its address to HTML. A browser that asks the same
 //! address for an event stream gets that HTML again whenever it changes.

@@ -5,7 +5,7 @@
 //! Nothing here runs a scenario itself. A suite is a program that answers `run … --json -`. This crate starts such
 //! programs, lets them take turns, and reads the [document](regatta_scenario::document::RunDocument) that each writes.
 //!
-//! The commands `regatta bench` and `regatta gate` are thin shells around this crate; `docs/MEASURING.md` and
+//! The commands `regatta bench` and `regatta gate` are thin shells around this crate; `docs/LOADS.md` and
 //! `docs/GATE.md` explain the methods.
 //!
 //! # Examples

@@ -1,4 +1,6 @@
 //! The folder of a benchmark, `results/runs/<name>`: the document, every run, interval logs, scenarios and reports.
+//!
+//! Saving under a name replaces an earlier benchmark of that name, but no other folder.
 
 use std::fs;
 use std::io;

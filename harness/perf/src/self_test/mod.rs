@@ -4,6 +4,9 @@
 //! a slowdown, the head runs a scenario whose processes burn processor time, as a share of what a message takes now. A
 //! decision has only one slower metric, so that no other metric can cover a miss. Reports show what the gate measured.
 //!
+//! The command exits with 1 after any wrong verdict, and with 2 if more than half of the decisions of one kind were
+//! inconclusive. `decisions.jsonl` in the folder of the run has each decision. Later reports on that machine quote the result.
+//!
 //! [`run()`] carries out a [`Plan`].
 
 // | File | Job |

@@ -1,7 +1,8 @@
 //! Tier `paired`: two builds that take turns in the same blocks.
 //!
 //! In each block the base and the head run one trial each. The tier adds blocks until the [rule](super::rule) has decided
-//! every metric that can fail the gate, has found a regression, or has no more time.
+//! every metric that can fail the gate, has found a regression, or has no more time. It first looks at the intervals after
+//! 12 blocks, and again each time their number has grown by half.
 //!
 //! A block in which the harness could not keep up is replaced. No metric passes if that happens to more than a fifth of the
 //! blocks, or if a block fails in any other way.

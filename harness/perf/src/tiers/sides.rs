@@ -1,7 +1,10 @@
 //! What the base and the head run in the tier `paired`.
 //!
 //! Both get the head's scenario, so that they meet the same load. But a program belongs to its revision: the base runs in its
-//! own working tree, with its own table `[[process]]` for each program, and builds the programs there.
+//! own working tree, with its own table `[[process]]` for each program, and builds the programs there. Two tables
+//! describe the same program if they have the same `on` and `label`.
+//!
+//! The base's programs also see their working tree at the path of the head's, so an editable install gives each side its own code.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! What the figures of a load sum up: its intervals, kinds of failures, named requests and nodes.
 //!
 //! JSON documents and `hlog` files hold all of that as one HdrHistogram interval log. That format has only histograms, so the
-//! rest are comments, which `docs/MEASURING.md` describes. No other module writes or reads those comments.
+//! rest are comments, which `docs/FORMATS.md` describes. No other module writes or reads those comments.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -27,6 +27,7 @@ mod folder;
 mod forget;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod gate_programs;
+mod guides;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", not(regatta_portable)))]
 mod images;
 mod init;

@@ -2,7 +2,7 @@
 //!
 //! The kernel holds the files, so the service reads, maps and locks them as usual. The harness follows the calls that change
 //! or sync them, and keeps a model of what is durable. At the crash of a linked service it builds the folder anew from that model, with new inodes.
-//! The destructors of the node run before that, and reach only the old folder. `docs/DISKS.md` says what the model promises.
+//! The destructors of the node run before that, and reach only the old folder. `docs/SIMULATOR.md` has the promises.
 //!
 //! The model may keep more than a real disk would, but must never lose what a sync has covered. So a change that the harness
 //! has not seen is found by comparing, and a sync that it cannot see turns power cuts off, with a note.

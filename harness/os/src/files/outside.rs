@@ -2,6 +2,15 @@
 //!
 //! No power cut touches these files, so they need no model. A copy of each file as of its last sync is enough. A file without
 //! such a copy has nothing durable if it was created during the run, and is durable as a whole if it is older.
+//!
+//! In these cases, the model keeps more than a disk may:
+//! - The names within a folder that is moved in count as synced. So does all of a folder that replaces the data folder itself.
+//! - A file counts as wholly synced if it has had an `msync` or a write with `O_DSYNC` outside, or if it arrives while another
+//!   node's folder has a link to it.
+//! - If no write to a file was seen, as with C's stdio, the `sync` or `syncfs` of any node covers it.
+//! - Bytes that are overwritten between the last sync and the move count as synced if the file has no copy. That is so above
+//!   1 MiB, once all copies hold 64 MiB, and after a `sync` or `syncfs`.
+//! - Each time that 65,536 files have been written outside, all of them count as synced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};

@@ -5,6 +5,8 @@
 //! own devices: MariaDB does not sync a log that seems to lie on that of `/dev/shm`.
 //!
 //! Whether the host gives a new file the inode of a removed one differs between runs, and must not show.
+//!
+//! A file keeps its number through crashes. A read changes no time, as with `noatime`, and neither does a write through a mapping.
 
 use std::collections::BTreeMap;
 use std::fs;

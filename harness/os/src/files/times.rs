@@ -5,6 +5,8 @@
 //! No call can set the times of birth and of change, so those are replaced in the answers to `stat`.
 //!
 //! A file at another path keeps its real times. Its virtual ones are remembered, because it may be moved in.
+//!
+//! The times of access and of change follow the time of modification, except in a `stat` that bypasses glibc, as rustix's does.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};

@@ -1,4 +1,7 @@
 //! The names and addresses of the nodes, and which of them a packet goes to.
+//!
+//! For a linked service, `127.0.0.1` and `::1` mean the node itself if it has bound the port. Otherwise they lead to another node
+//! that has bound the port on that address, or else to the only node that has bound it on a wildcard address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -3,6 +3,8 @@
 //! `linked` and `traced` turn the calls of a service into calls of [`Sockets`]. The simulation takes the packets and timers that follow
 //! from them, and hands each back at its time. The model belongs to the kernel of a node, so it goes on while the node is paused.
 //!
+//! The kernel's settings are fixed: `rmem_max` is 4 MiB, and `tcp_syn_linear_timeouts` is 0.
+//!
 //! | File | Its one job |
 //! |---|---|
 //! | `descriptors` | which descriptors are simulated, and what a socket has done before that is known |

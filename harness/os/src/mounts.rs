@@ -2,6 +2,8 @@
 //!
 //! Both folders lie in the run's folder. They are mounted over the machine's, and then the shared paths are mounted into them.
 //! Only the node sees those mounts, so the harness never removes a shared file with the run's folder.
+//!
+//! At each start, `/run` gets an empty copy of each folder directly in the machine's `/run`, such as `/run/postgresql`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};

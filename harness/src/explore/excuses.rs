@@ -1,4 +1,11 @@
 //! What a file itself explains of the failures in its rehearsal. Any other failure there is a finding.
+//!
+//! | A check that fails | Is excused if |
+//! |---|---|
+//! | `explore-converges`, `explore-answers-again` | a node has an `acl` or is left paused, a certificate is bad, or `[network]` is very poor |
+//! | `explore-converges` | nodes have connected, and `calm` is below 10 s, names keep changing, or a step uses `act` or `attach` |
+//! | `explore-answers-again` | the file leaves a node down or causes a panic, `calm` is below 10 s, or the history is too long |
+//! | `explore-last-await`; a `finally` or `eventually` without `despite` | always: it may describe a fault that the calm phase ends |
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Aims some of the added faults at what a rehearsal has shown of the service: its states, and the files that it writes.
+//!
+//! The rehearsal sees writes only if a fault of the disk is allowed. Such a fault strikes all nodes, or nodes of the groups with files.
 
 use std::collections::BTreeSet;
 

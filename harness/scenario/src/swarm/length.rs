@@ -2,6 +2,12 @@
 //!
 //! Most bugs show within a second or two of the fault that causes them, so most runs are short. The others wait for what takes
 //! time: long faults, idle timeouts, and retries with long pauses.
+//!
+//! | | Short | Long |
+//! |---|---|---|
+//! | share of the seeds | 4 in 5 | 1 in 5 |
+//! | strikes begin after the last step for another | 0.25 to 4 s | 4 to 20 s |
+//! | the calm phase ends when its checks have held for | 1 s | 10 s |
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! The faults of one seed, and when they strike.
+//!
+//! A seed draws up to 30 strikes, which hold for 10 ms to 12 s. The run waits up to 5 s for the last of them to end. With `delay`,
+//! most seeds add a latency of 0.5 to 40 ms that lasts as long as the faults. Most runs with `power-cut` also get a series of up
+//! to 30 cuts of 10 ms each, which can make the run up to 90 s longer.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Draws the order and the timing in which a machine does its work.
+//!
+//! Three runs in four get a seeded `process_order`. Half of the runs get a seeded `task_order`, half a seeded `tcp_chunks`, and half
+//! of those with entities lose their shortcuts. With `delay`, `disk_latency` is 1, 3 or 30 ms, unless the file sets it.
 
 use std::time::Duration;
 

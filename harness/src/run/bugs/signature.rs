@@ -1,6 +1,15 @@
 //! Makes the signature that all runs with the same bug share.
 //!
 //! A signature comes from a finding's subject and kind, and from the [`frozen`] words. It never comes from the message.
+//!
+//! | Failure | Its signature |
+//! |---|---|
+//! | a panic | its place, and the error that it passes on, with its `Caused by:` lines |
+//! | an error of an entry function | the text of the error |
+//! | the end of a program | its status, and the first error in its last burst of output or else its last line; an exception's place |
+//! | `always!` | its name and its place |
+//! | a checker | the expectation, and the broken rule or the first eight words of the checker's text |
+//! | a command as an expectation | the expectation, and the first eight words of its last line that is more than a verdict |
 
 use std::fmt;
 

@@ -135,8 +135,7 @@ pub(super) fn judge_builds(session: &Session) {
         let (build, count) = (build.name(), plural(count, "message"));
         message += &format!("`{node}` refused {count} on the {build} build\n");
     }
-    message +=
-        "let each build read the types of the other: see \"Changing messages\" in docs/UPGRADE.md of Regatta";
+    message += "let each build read the types of the other: see \"Changing messages\" in docs/VERSIONS.md of Regatta";
 
     let logs = session.cluster.logs();
     let causes = logs.iter().flat_map(|(node, log)| causes(log).map(move |line| format!("{node} {line}\n")));

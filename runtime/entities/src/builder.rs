@@ -85,6 +85,9 @@ impl<E> EntitiesBuilder<E> {
     }
 
     /// The largest stored state, and the largest reply, in CBOR. A call that exceeds it fails, and is undone. Default 1 MiB.
+    ///
+    /// It also limits the values of an entity's timers together, and the output of an effect. An attempt with a larger output
+    /// fails, and is repeated.
     pub const fn state_bytes_max(mut self, max: usize) -> Self {
         self.settings.state_bytes_max = max;
         self
@@ -92,6 +95,8 @@ impl<E> EntitiesBuilder<E> {
 
     /// Answers calls that change nothing without asking the store. They are faster, and entities in memory can be read for a
     /// while when the store is away. But after a node was suspended for longer than a lease, they may get old state.
+    /// So may the calls on the node that has taken the shard over. If another cluster uses the same store, calls may get old
+    /// state for the few seconds until the nodes notice that.
     ///
     /// A node with a roster asks the store again as soon as its lease there has ended.
     pub const fn reads_on_lease(mut self) -> Self {
@@ -138,7 +143,7 @@ impl<E> EntitiesBuilder<E> {
     }
 
     /// How often a message to these entities may fail before it is parked. The pause in between doubles from about a second to
-    /// a minute. Default 10, which takes about three minutes.
+    /// a minute. Default 10, which takes three to four minutes.
     pub const fn message_attempts(mut self, attempts: u32) -> Self {
         self.settings.outbox.message_attempts = attempts;
         self
@@ -149,12 +154,16 @@ impl<E> EntitiesBuilder<E> {
     ///
     /// By default they may, unless the kind has an [`extension`](Self::extension). Turn it off if a handler of messages or replies
     /// reaches the outside in another way, such as through a `static` or [`Context::runtime`](crate::typed::Context::runtime).
+    ///
+    /// A message is read from the store anyway if it has more than about 3.5 KiB, if its receiver is busy, or after a failure.
     pub const fn direct_messages(mut self, allows: bool) -> Self {
         self.settings.outbox.direct_messages = Some(allows);
         self
     }
 
     /// An event of the feed expires when it is this old, or when its shard has this many later ones. Default 7 days and 100,000.
+    ///
+    /// Only a host of the kind deletes expired events, request ids and the keys of deleted entities. They stay while no host runs.
     pub const fn feed_retention(mut self, age: Duration, events_per_shard: u64) -> Self {
         self.settings.outbox.feed_age_max = age;
         self.settings.outbox.feed_events_max = events_per_shard;

@@ -82,6 +82,9 @@ pub enum Cause {
     /// An attempt may have taken effect, and the entity no longer remembers whether it has.
     ///
     /// An entity remembers its last 32 requests and their replies, or fewer if they exceed 16 KiB. Reads do not count.
+    ///
+    /// A wrong clock can cause this too: if more than 16 nodes call the entity at about the same time, or if the clock is off by
+    /// more than 10 minutes and the shard deletes entities. `call_once` has neither limit.
     #[error("the entity has handled too many other requests to remember this one")]
     Forgotten,
     /// The entity cannot handle the request: it has panicked, grown too large, or cannot read the request or its state.
@@ -142,6 +145,8 @@ pub enum QueryError {
     ///
     /// A cursor also expires if it points beyond the end of the feed, or if the store now has a different event in
     /// place of the last one that was read. This detects most restores from a backup, but not all of them.
+    /// The events of different shards are compared by their nodes' clocks, so a reader of all keys can miss a restore that loses
+    /// only the last moments before its cursor.
     #[error("the cursor has expired, so events would be missed; read the state again, and start a new feed")]
     Expired,
     /// The text is no cursor, or the cursor is that of another kind or key.

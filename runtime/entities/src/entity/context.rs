@@ -219,6 +219,8 @@ impl<'a, E: Durable> Context<'a, E> {
     }
 
     /// Adds an event to the [feed](crate::Feed) of this kind.
+    ///
+    /// The handler fails if the event has more than 256 KiB.
     pub fn emit(&mut self, event: E::Event) {
         self.outputs.push(Output::Event(encode("an event", &event)));
     }
@@ -278,6 +280,7 @@ impl<'a, E: Durable> Context<'a, E> {
     ///
     /// What the handler sets afterwards stays. Its reply, messages, effects and events are still sent. The store keeps the key and
     /// the recent replies for ten minutes more, so that no retry takes effect twice.
+    /// A later request that writes the record starts those ten minutes again.
     pub fn delete(&mut self, state: &mut E) -> E {
         let before = std::mem::take(state);
         self.deleted_state = Codec::Cbor.encode(state).ok();

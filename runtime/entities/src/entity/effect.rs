@@ -21,6 +21,10 @@ use crate::time::FOREVER;
 /// repeated after a pause, which doubles from about a second to a minute. It can [choose that pause](EffectAttempt::retry_after),
 /// or [give up](EffectAttempt::give_up). The entity gets exactly one result.
 ///
+/// A node that leaves lets its running attempts finish, and passes each result to the entity's new owner. Without a result, that
+/// owner repeats the attempt 5 s after the deadline of `leave` or the timeout, whichever is earlier, and at most 100 s after the
+/// move. The deadline of `leave` does not count if the entity moved before its node began to leave.
+///
 /// ```
 /// # use regatta_entities::{Effect, EffectAttempt, typed::Service};
 /// # async fn mail(_to: &str, _message_id: &str) -> std::io::Result<()> { Ok(()) }
@@ -56,6 +60,9 @@ pub trait Effect: Message {
     const CONCURRENCY: usize = 16;
 
     /// How often attempts may begin in the whole cluster, for all kinds together. They are spaced evenly. By default there is no limit.
+    ///
+    /// The limit holds through crashes. To enforce it, the nodes must reach their roster, or a majority if they have no roster.
+    /// While they cannot, the attempts of this type wait.
     const RATE: Option<Rate> = None;
 
     /// What an attempt that succeeds tells the entity. It may be as large as a state.

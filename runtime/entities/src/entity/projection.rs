@@ -69,6 +69,8 @@ pub trait Projection: 'static {
     ///
     /// For example, `{orders}` becomes `regatta_orders_v2_1` in the first build of version 2. That name has neither the kind
     /// nor the projection, so [`host`](crate::typed::Service::host) refuses a table that another projection has.
+    /// It can miss two services that create the same table at the same moment, and then refuses both at their next start. Rename
+    /// the table and raise the version in both.
     ///
     /// Without any, the statements name the tables themselves, and a rebuild empties them in place. It waits until all hosts have
     /// the same version, and a build with a lower version leaves the tables alone.

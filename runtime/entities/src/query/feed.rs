@@ -22,6 +22,8 @@ use crate::protocol::{EventPage, Found, Query, is_key};
 ///
 /// A slow reader holds nothing up. It keeps one page of events, of about 256 KiB.
 ///
+/// A host serves up to 10,000 readers of one kind. A further reader tries the other hosts until its timeout.
+///
 /// ```
 /// # use regatta_entities::{Entities, QueryError, Start, typed::Durable};
 /// /// Shows ten events, and returns where to go on.

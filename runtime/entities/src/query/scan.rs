@@ -27,6 +27,8 @@ impl<E: Durable> Entities<E> {
     ///
     /// On a node that does not host the kind, each state must fit into a message between nodes.
     ///
+    /// A host serves four scans of one kind at a time. A further scan tries the other hosts until its timeout.
+    ///
     /// ```
     /// # use regatta_entities::{Entities, QueryError, typed::Durable};
     /// async fn count<E: Durable>(entities: &Entities<E>) -> Result<usize, QueryError> {

@@ -5,6 +5,7 @@
 //!
 //! Work can also end its node in order: it makes `main` return, or it hangs until the node is stopped. That cannot be told from
 //! a restart while the commits of the work fail. So such departures count too, against a much higher limit.
+//! A node that shuts down without `leave` counts as crashed, unless another host outlives it and takes its shards.
 //!
 //! A node that is cut off looks like one that has ended. So parked work keeps its last attempt, and resumes if that node returns.
 

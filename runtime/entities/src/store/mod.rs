@@ -12,6 +12,10 @@
 //! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. A [`JointStore`] makes
 //! commits and messages cheaper. With a [`RosterStore`], the nodes can meet in the store too: pass a [`SharedStore`] to
 //! [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
+//!
+//! To support another database, implement [`Store`] and [`OutboxStore`], and [`SqlStore`] for projections. Without the optional
+//! [`JointStore`] and [`Store::timers`], each kind commits and polls by itself, and no message is direct. To test your store, copy
+//! `stores.rs`, `outbox/contract.rs` and `outbox/joint.rs` from `runtime/entities/tests/entities` in the repository.
 
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod checkpoints;

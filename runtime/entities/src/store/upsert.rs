@@ -12,6 +12,9 @@ use super::values::value::SqlValue;
 /// partitioned table, and on a table with a trigger, a rule, a policy, a foreign key, a check, a domain, a generated column or a
 /// second unique index.
 ///
+/// A merged statement leaves other gaps in a sequence. The database never sees a value that a later upsert replaces, so such a
+/// value causes no error even if it does not fit its column or an index.
+///
 /// ```
 /// use regatta_entities::store::{Sql, Upsert};
 ///

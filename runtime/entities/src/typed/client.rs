@@ -53,6 +53,8 @@ impl Client {
     /// The key has 1 to 512 bytes. Calls that are under way at the same time have no order. If the future is dropped or the time is
     /// over, the call may still take effect, unless it still waits in the entity's queue when its owner learns of that.
     ///
+    /// At most 64 MiB of calls can wait in a client and its clones. Further calls fail with [`Cause::Overloaded`].
+    ///
     /// # Errors
     /// [`RequestError`]: the entity has rejected the request, or has not answered.
     pub async fn call<E: Callable<R>, R>(

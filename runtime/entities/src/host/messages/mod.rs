@@ -1,5 +1,7 @@
 //! Hands messages to their receivers. `docs/ARCHITECTURE.md` has the rules for direct messages.
 //!
+//! A lost hint only delays a message, because the sweep polls the store about once a second.
+//!
 //! ```text
 //!     ┌───────────────────────────── early ─────────────────────────────┐
 //!     │            ┌── push ──► operation server of the receiver ───────┤

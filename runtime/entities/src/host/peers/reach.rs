@@ -1,6 +1,9 @@
 //! Whether a node can use its store. It gives up its shards if it alone cannot.
 //!
 //! All hosts make the same probe, and a node acts only if another one fares better. So trouble that they all have moves nothing.
+//!
+//! A node that reaches the store but cannot open a shard gives that shard back after about 5 s, if another host has no such
+//! trouble. It then takes no further shards for up to 64 s. If it has never opened a shard, it is not ready.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

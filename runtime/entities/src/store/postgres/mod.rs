@@ -109,6 +109,18 @@ use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 ///
 /// If `synchronous_commit` is off, the store turns it on for its own transactions. It leaves any other value as it is.
 ///
+/// From PostgreSQL 14 on, large states are compressed with lz4. To use another method, set `default_toast_compression` for the
+/// server, the database or the role.
+///
+/// The server frees the connections of a node that has been unreachable for 20 s. For that, the store sets `tcp_user_timeout` and
+/// the three `tcp_keepalives_*` settings of its sessions. Your own values in `options` take precedence.
+///
+/// A query of the program runs to its end even if its future is dropped. Queries use at most two connections, so they do not
+/// hold projections up.
+///
+/// If a constraint, a trigger or a policy refuses or skips a row, only the entity that has written the row cannot commit, and
+/// `check` names it.
+///
 /// If the server loses commits, a running node reloads its entities and reports the loss for 15 minutes. The node may
 /// not notice the loss if the lost commits include a move of one of its shards.
 ///
@@ -151,7 +163,14 @@ struct Shared {
 
 impl Postgres {
     /// A store at a URL, or at settings such as `host=db user=shop`. What they leave out is taken from the `PG*` variables.
-    /// `docs/STORES.md` lists the settings, and the few that are refused.
+    ///
+    /// | Treatment | Settings |
+    /// |---|---|
+    /// | supported, for the connection | `host`, `hostaddr`, `port`, `dbname`, `user`, `password`, `options`, `connect_timeout`, `tcp_user_timeout`, `keepalives` and its three related settings, `load_balance_hosts` |
+    /// | supported, for security | `channel_binding`, `sslmode` and its older forms `ssl` and `requiressl`, `sslnegotiation`, `sslrootcert`, `sslcert`, `sslkey`, `sslcertmode` except `require`, `sslsni`, the minimum and maximum TLS version |
+    /// | ignored | `application_name`, `fallback_application_name`, `client_encoding`, `target_session_attrs`, `sslcompression`, `max_protocol_version`, the Kerberos settings, the file `~/.pgpass` |
+    /// | refused, because the store cannot enforce them | `require_auth` (use `channel_binding=require`), `requirepeer`, `gssencmode=require`, `sslcrl`, `sslcrldir` |
+    /// | refused, because the store cannot use them | `service`, `passfile`, `sslpassword`, `target_session_attrs=standby` in the connection string, `min_protocol_version` above 3.0 |
     ///
     /// Without an `sslmode`, a server beyond loopback and Unix sockets must have a certificate for its name, as with
     /// `verify-full`. The roots are those of `sslrootcert` or `~/.postgresql/root.crt`, and otherwise those of the system.

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use regatta::cluster::{FencingToken, NotReady, Quorum};
 use regatta::server::ServerOptions;
+use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{ClusterNode, Context, ExitReason, Next, NodeSettings, ReplyTo, Runtime, Server, ServerRef};
 
 pub(crate) const NODES: [&str; 3] = ["a", "b", "c"];
@@ -20,8 +21,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let node = settings.start(Runtime::new()).await?;
     let left = node.leave_on_signal(settings.leave_within());
 
-    // One server on each node, and one in the whole cluster.
-    node.runtime().start_with::<Shard>(ServerOptions::named("shard"), node.clone()).await?;
+    // A supervised server on each node, and one server in the whole cluster.
+    let args = node.clone();
+    let shard = ChildSpec::server::<Shard>("shard", ServerOptions::named("shard"), move || args.clone());
+    node.runtime().start::<Supervisor>(SupervisorSpec::new(Strategy::OneForOne).child(shard)).await?;
     node.run_unique_server::<Billing>("billing", Quorum::default(), |token| token)?;
 
     tracing::info!("{}", node.ready().await);

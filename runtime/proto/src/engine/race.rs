@@ -2,6 +2,9 @@
 //!
 //! Each attempt is a connection. The next begins after [`NEXT_PATH_AFTER`](crate::limits::NEXT_PATH_AFTER), or when all earlier
 //! ones have failed. The host and the member table see one dial, with the result of the winner, of a refusal, or of the last attempt.
+//!
+//! Over TCP, that wait starts again when the stream opens. TCP needs one more round trip, so a preferred TCP still loses to UDP on a
+//! path whose round trip is longer than the wait. It can also lose if the other node starts during the dial.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -4,6 +4,10 @@
 //! first. A lease leaves about two seconds for that. But a path that has only become longer should keep its stream, because the
 //! next one would take too long to open. At first, the two look alike. So a stream with little in flight, which cannot block a
 //! narrow path for long, gets more time while the next one is being opened.
+//!
+//! The replacement can come too late for a lease if the round trip is 100 ms or more, if less than 1 Mbit/s remains, or if a cut
+//! follows the drop. It can also come too late if the round trip jumps to half a second on a path that holds more
+//! than about 120 kB.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

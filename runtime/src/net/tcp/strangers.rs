@@ -1,6 +1,9 @@
 //! The limits on accepted streams whose peers have not completed a handshake: in number, time and bytes.
 //!
 //! A node sends nothing until it has received a datagram, so a scanner that only connects learns nothing about it.
+//!
+//! When there are too many, a stream from the IP address that has the most is closed. The metric `regatta_tcp_refused_total`
+//! counts the closed streams.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -6,6 +6,9 @@
 //! The client tries the relay after UDP and TCP, or first if only the relay has a loopback address. On each carrier,
 //! all relayed traffic together has the bandwidth share of one sender, and a queue of 48 KiB.
 //!
+//! A member that refuses a relayed connection logs the relay's address. A relay audits a denial as the request `peers`. It relays
+//! neither to another client nor to a hidden node.
+//!
 //! # Invariants
 //! - The relay never sends to an address: only into an authenticated connection, to a member that the client has named.
 //! - It checks the client's right for each datagram, so a new ACL applies at once.

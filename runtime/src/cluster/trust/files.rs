@@ -1,4 +1,7 @@
 //! PEM files of certificates and keys.
+//!
+//! Keys are stored as PKCS #8. A key that every user can read or write is refused. In a Kubernetes volume it may be
+//! readable by all, because only the containers that mount the volume can see it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};

@@ -27,6 +27,17 @@ pub enum Issuer {
     ///
     /// Certificates of [`Regatta`](Self::Regatta) are accepted too if their CA is trusted, so a running cluster can
     /// change its issuer.
+    ///
+    /// A certificate needs exactly one URI name, `spiffe://regatta.internal/CLUSTER/node/NAME`, with `operator` in place of
+    /// `node` for an operator. That name alone decides the role. The subject and all other names are ignored. A node needs
+    /// the extended key usages `serverAuth` and `clientAuth`, and an operator needs `clientAuth`. A key usage, if present,
+    /// must include `digitalSignature`, and the certificate must not be a CA. The key is in PKCS #8, SEC1 or PKCS #1.
+    ///
+    /// The validity, usages, path length and name constraints of intermediate CAs are enforced, but no CA may have name
+    /// constraints on URIs. Trusting an intermediate CA does not extend to its siblings.
+    ///
+    /// A revocation list must be signed by a CA in `ca.crt` or in the node's own `tls.crt`. A CA without a list counts as
+    /// having revoked nothing. Revoking an intermediate CA revokes all certificates below it.
     Other,
 }
 

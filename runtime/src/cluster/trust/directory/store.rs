@@ -32,6 +32,15 @@ const TEMPORARY: Duration = Duration::from_secs(10 * 60);
 /// The value locks the directory and acts at the time at which it was opened, so open it anew for each task.
 ///
 /// No change undoes a revocation: each fails with [`CaDirectoryError::RevocationLost`] if the record lacks one that a folder has.
+///
+/// | Path | Contents |
+/// |---|---|
+/// | `ca/` | the CA's certificate and key |
+/// | `next-ca/`, `old-ca/` | the other CA, during a rotation |
+/// | `issued.txt` | the record of issued and revoked certificates |
+/// | `nodes/NAME/`, `operators/NAME/` | `node.pem`, `node-key.pem`, the trusted CAs in `roots.pem`, and `crl.pem` |
+///
+/// The CA is valid for 3,650 days. No certificate outlasts it, and its revocation lists are valid for as long as it is.
 #[derive(Debug)]
 pub struct CaDirectory {
     dir: PathBuf,

@@ -22,6 +22,10 @@ use super::verb::{Right, Verb};
 /// ```
 ///
 /// The default denies everything.
+///
+/// Claims above a peer's `claims_per_second` wait, and the node admits a burst of them every 1.5 s. A global start waits
+/// for them as for a silent node. A limit of 0 denies them. The limit counts neither the renewal of a claim nor the
+/// claims that a peer already holds when it connects. For `queries_per_second`, each page of a list is one request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Acl {
     pub(super) grants: Vec<Grant>,

@@ -1,7 +1,7 @@
 //! Everything that a peer can send, and the right that each needs.
 //!
 //! No match here has a wildcard, so a new kind of frame, control message, datagram or query does not compile without an
-//! entry. The test matrix then fails until `docs/ACCESS.md` lists the entry too.
+//! entry. The test matrix then fails until the table in `mod.rs` lists the entry too.
 
 use super::verb::Verb;
 use crate::signal::Signal;

@@ -41,6 +41,30 @@ const RETRY: Duration = Duration::from_millis(500);
 /// An operator's request is carried out only after its line is on the disk, and is refused if that fails. A thread
 /// writes the lines, so a slow disk delays nothing but attach. Clones write to the same file. Dropping the last one waits
 /// for the lines that are queued.
+///
+/// # Format
+///
+/// | Field | Value |
+/// |---|---|
+/// | `prev` | the SHA-256 hash of the previous line, without its line ending |
+/// | `format` | `regatta.audit/1`; a line without this field has version 1 |
+/// | `time_ms` | milliseconds since 1970 |
+/// | `node` | the node that wrote the line |
+/// | `peer` | the holder of the certificate; for a handshake, the peer's address |
+/// | `serial` | the certificate's serial number; for a handshake, `null` |
+/// | `verb` | the verb, as in a grant; for a handshake, `connect` |
+/// | `target` | the name, node or entity (`kind/key`) concerned; for a pid, `#` and its serial number; for a handshake, the node |
+/// | `decision` | `denied` or `allowed` |
+/// | `reason` | see below |
+/// | `detail` | the request, the operation, or the handshake's error; for `attach:forget`, it names the lost node |
+/// | `left_out` | how many lines were omitted since the last line under the same rate limit, plus any lost to a write error |
+///
+/// For a request, `reason` is `granted`, `role`, `no_grant`, `rate` or `quota`. It is `audit` if the node refused an
+/// operation because it could not write the operation's own line. For a handshake, `reason` is `no_cert`, `unknown_ca`,
+/// `expired`, `revoked`, `bad_cert`, `bad_hello`, `wrong_name`, `limit`, `timeout`, `protocol` or `closed_by_peer`.
+///
+/// Allowed requests have a separate rate limit for each certificate: 1,000 at once, and then ten per second. All refused
+/// handshakes share one limit: 100 at once, and then one per second.
 #[derive(Debug, Clone)]
 pub struct AuditLog(Arc<Writer>);
 

@@ -7,6 +7,10 @@
 //!
 //! An operator's certificate has `operator` in place of `node`, and neither DNS names nor serverAuth.
 //!
+//! Keys are Ed25519 keys, and serial numbers are 16 random bytes. A holder is no CA, and has the critical key usage
+//! digitalSignature. The CA has path length 0, and the key usages keyCertSign and cRLSign. A shared identity has the
+//! URI `spiffe://regatta.internal/<cluster>/shared`, and only the second DNS name. The trust domain is never resolved.
+//!
 //! Other issuers add names and usages of their own, so with [`Issuer::Other`] only the URI name says who the holder
 //! is and which role it has. The usages that the role needs must be there, and others may be.
 //!

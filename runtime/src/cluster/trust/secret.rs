@@ -2,6 +2,9 @@
 //!
 //! The CA's key, its serial number and its period of validity follow from the secret, and Ed25519 signs without randomness. So every
 //! holder of the secret computes the same CA certificate, and issues its own certificate from it.
+//!
+//! A secret is 64 hexadecimal digits, and is refused if it is evidently not random. The certificates of nodes are valid until the
+//! year 2200, so that a wrong clock locks no node out.
 
 use std::fmt;
 use std::path::Path;

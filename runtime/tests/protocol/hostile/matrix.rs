@@ -1,4 +1,5 @@
-//! Every request with every kind of certificate. The expectations are the tables in `docs/ACCESS.md`.
+//! Every request with every kind of certificate. The expectations are the tables in the documentation of
+//! `regatta_proto::access`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,8 +20,9 @@ use crate::protocol::world::{ca, engine, issue, mesh};
 
 /// The cells of the table whose header starts like this.
 fn table(header: &str) -> Vec<Vec<String>> {
-    let lines =
-        include_str!("../../../../docs/ACCESS.md").lines().skip_while(|line| !line.starts_with(header));
+    let source = include_str!("../../../proto/src/access/mod.rs");
+    let lines = source.lines().map(|line| line.trim_start_matches("//! "));
+    let lines = lines.skip_while(|line| !line.starts_with(header));
     let cells =
         |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect();
     lines.skip(2).take_while(|line| line.starts_with('|')).map(cells).collect()

@@ -1,4 +1,7 @@
 //! `check`: watches all nodes for a moment, and reports what is wrong in at most 24 lines.
+//!
+//! The constants below are the thresholds of the findings. A certificate is a finding when it has less than a quarter of its
+//! lifetime left, and less than 30 days.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! `diff`: members, names and groups on which nodes disagree.
+//!
+//! It lists names only if the nodes disagree about them, and compares at most 500,000 names and 500,000 groups. To show a
+//! partition, it has to reach nodes on both sides.
 
 use std::collections::{BTreeMap, BTreeSet};
 

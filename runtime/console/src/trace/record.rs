@@ -1,4 +1,7 @@
 //! Starts a trace on the nodes, and reads it until it stops.
+//!
+//! With `--follow`, everything that a process sends after a traced message is traced too, until it receives a message that is
+//! not traced. Typed calls, casts and replies within one node are never encoded, so `--payloads` cannot show them.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;

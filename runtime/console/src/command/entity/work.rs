@@ -1,6 +1,9 @@
 //! `entity retry` and `entity cancel`: act on the waiting work that a selector chooses.
 //!
 //! An action takes one key, and applies to all of its work that matches. For a whole kind, the keys are listed first.
+//!
+//! That listing does not find an entity whose only matching work is messages that it has sent to other kinds, because those
+//! are stored with their receivers. The answer then has a note, and `summary.skips_sent` in JSON.
 
 use std::collections::BTreeSet;
 

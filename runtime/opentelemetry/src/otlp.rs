@@ -50,6 +50,7 @@ impl Telemetry {
     /// With `OTEL_EXPORTER_OTLP_ENDPOINT`, `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` or `OTEL_TRACES_EXPORTER=otlp`, it also
     /// exports spans as protobuf over plain HTTP. `service` is the default of `OTEL_SERVICE_NAME`. The SDK reads the
     /// variables for sampling, batches, headers and resources.
+    /// `OTEL_SDK_DISABLED=true` or `OTEL_TRACES_EXPORTER=none` switches the export off, even if an address is set.
     ///
     /// # Errors
     /// [`TelemetryError`]. A collector that is away is no error: its spans are dropped, and the log says so.

@@ -1,6 +1,9 @@
 //! The step `stop`, and the graceful shutdown of services with which it, `upgrade` and the fault `stop` begin.
 //!
 //! A node counts as running while its services shut down, so conditions see their states, and faults can strike them.
+//!
+//! The harness sees that an OS process handles SIGTERM, but not which of its code does. So the step waits for every service of
+//! that node, and fails only if none has returned. It does not fail if the suite's `main` has installed the handler.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! A certificate cannot be shortened, so the node gets a new one that is about to expire. A pause, a cut or a wrong clock can
 //! keep the node connected after that certificate has expired. All its certificates are then revoked.
+//!
+//! A node gets a valid certificate again when neither `expire` nor `revoke` is left on it. It cannot start before that: a step
+//! that starts it fails, and the end of a crash waits.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Ends faults.
+//!
+//! If faults of one kind overlap at a node, their effect lasts until the last has ended. If their values differ, as they can
+//! for `clock`, the active fault that started last decides.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Starts faults.
+//!
+//! A fault strikes its nodes in order, and waits for a node that is starting or stopping. A start includes the node's dials,
+//! which can take seconds. So `hold` counts from the last node.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};

@@ -2,6 +2,9 @@
 //!
 //! If a step does at a node what the end of a fault would do, that fault is over at the node. But the end of a fault does not
 //! undo a step.
+//!
+//! So a start ends `crash` and `pause` at its node, `resume` ends `pause`, and `rotate` ends `expire` and `revoke`. `clock`,
+//! `cpu-hog` and `hostile` outlast a restart, and apply again before the node's processes start.
 
 use regatta_node::world::NodeError;
 use regatta_scenario::model::NodeFault;

@@ -1,4 +1,4 @@
-//! Sets, counters, banks and transactions: in `regatta linear`, as `docs/CONSISTENCY.md` shows, and in scenarios.
+//! Sets, counters, banks and transactions: in `regatta linear`, as `docs/CHECKS.md` shows, and in scenarios.
 
 use std::fs;
 
@@ -6,8 +6,10 @@ use crate::folder::Folder;
 
 #[test]
 fn a_cycle_is_explained_and_drawn_as_the_page_shows() {
+    let page = include_str!("../../../../docs/CHECKS.md");
+    let (_, below) = page.split_once("# Transactions\n").expect("the page has this heading");
     let block = |language: &str| {
-        let mut blocks = include_str!("../../../../docs/CONSISTENCY.md").split("```");
+        let mut blocks = below.split("```");
         blocks.find_map(|block| block.strip_prefix(language)).expect("the page has such a block")
     };
     let folder = Folder::new();

@@ -1,4 +1,4 @@
-//! `regatta linear`, with the file and the transcript of `docs/LINEARIZABILITY.md`, and the histories of runs.
+//! `regatta linear`, with the file and the transcript of `docs/CHECKS.md`, and the histories of runs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use crate::folder::Folder;
 
 fn block(language: &str) -> &'static str {
-    let mut blocks = include_str!("../../../../docs/LINEARIZABILITY.md").split("```");
+    let page = include_str!("../../../../docs/CHECKS.md");
+    let (_, below) = page.split_once("# Jepsen's histories\n").expect("the page has this heading");
+    let mut blocks = below.split("```");
     blocks.find_map(|block| block.strip_prefix(language)).expect("the page has such a block").trim_start()
 }
 

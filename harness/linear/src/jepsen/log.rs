@@ -5,6 +5,9 @@
 //!
 //! The EDN that is written has the fields `:index`, `:process`, `:type`, `:f`, `:key`, `:value`, `:time`, `:error` and
 //! `:mismatch`.
+//!
+//! With `:mismatch true`, a failed `:cas` has seen another value than it expected. Its `:fail` entry must then repeat the
+//! `:value` of its `:invoke`.
 
 use std::fmt;
 use std::ops::Range;

@@ -8,6 +8,8 @@
 //! 3. `graph` finds a shortest cycle among the dependencies that a level counts.
 //! 4. If snapshot isolation has none, `unread` searches for an order of the appends that no read shows.
 //! 5. `cycle` names and explains what was found.
+//!
+//! If cycles violate several levels, the report takes the weakest level. No read has a predicate, so phantoms are not found.
 
 #[cfg(test)]
 mod brute_force_tests;

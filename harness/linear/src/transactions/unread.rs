@@ -10,6 +10,9 @@
 //!    cycles rest on. If they rest on no choice, they prove a violation.
 //!
 //! Withdrawing a choice leaves the schedule as it is, so the overlaps that have no part in a cycle stay resolved.
+//!
+//! A violation that this search proves is a *write conflict*. The stronger levels do not search, and report the same history as
+//! a write skew.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;

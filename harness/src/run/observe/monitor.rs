@@ -1,4 +1,7 @@
 //! Observes the cluster during a run, and judges expectations and snapshots by what it observes.
+//!
+//! An observation is taken after each step, when the cluster changes, and at short intervals. While a load runs, a change causes
+//! no observation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;

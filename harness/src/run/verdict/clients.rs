@@ -1,4 +1,8 @@
 //! What the clients of a run have done, and whether a wrong service could have shown itself in that.
+//!
+//! A service that stores nothing could confirm every write, so a history needs an answered read. In a user's model, each variant
+//! of the input is a kind of operation. A kind counts as a write if its answer is always the same `()`, boolean, text or variant
+//! without fields.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

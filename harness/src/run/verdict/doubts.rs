@@ -1,4 +1,7 @@
 //! Expectations that hold only because they had nothing to test.
+//!
+//! A rule may forbid a state that no node has entered, if that state is *known*: its probe has answered, or a service has
+//! reported it as false. Otherwise the name of the state may be a mistake.
 
 use std::collections::BTreeSet;
 

@@ -22,7 +22,7 @@ groups:
         expr: increase(regatta_leases_lost_total[15m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.node }} has lost a confirmed name"
+          summary: "{{ $labels.node }} has lost a confirmed name in the last 15 minutes"
           description: "The node did not reach a majority, or its roster, for a whole lease. With a roster, it may instead have stood aside because it cannot reach other members, found that the roster no longer lists the name, or shut down while it held the name. Its log tells which name."
 
       - alert: RegattaCertificateExpiring
@@ -43,7 +43,7 @@ groups:
         expr: increase(regatta_messages_refused_typed_total[15m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.node }} refuses typed messages"
+          summary: "{{ $labels.node }} has refused a typed message, or could not read an entity's state or event, in the last 15 minutes"
           description: "Two builds probably disagree about a message type. The log names server, sender and cause."
 
       - alert: RegattaCaExpiring
@@ -58,7 +58,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.node }} reports that something is wrong"
+          summary: "{{ $labels.node }} reports a problem, such as an audit log that it cannot write"
           description: "`regatta attach NODE check` and the node's log tell what."
 
       - alert: RegattaPartition
@@ -73,7 +73,7 @@ groups:
         expr: increase(regatta_nodes_down_total[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.node }} has found another node to be down"
+          summary: "{{ $labels.node }} has found another node to be down in the last 15 minutes"
           description: "`regatta attach NODE why-down OTHER` gives the evidence."
 
       - alert: RegattaPeersRefused
@@ -89,7 +89,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Calls of {{ $labels.node }} keep failing"
+          summary: "More than 0.1 calls or casts of {{ $labels.node }} fail per second"
           description: "The label `kind` of the metric tells why."
 
       - alert: RegattaCallsSlow
@@ -105,21 +105,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A process of {{ $labels.node }} does not keep up"
+          summary: "A mailbox on {{ $labels.node }} has more than 10,000 entries"
           description: "`regatta attach NODE ps --sort mailbox` shows which."
 
       - alert: RegattaMailboxFull
         expr: increase(regatta_messages_refused_full_total[5m]) + increase(regatta_messages_dropped_full_total[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Full mailboxes of {{ $labels.node }} turn messages away"
+          summary: "A full mailbox on {{ $labels.node }} has refused or dropped messages in the last 5 minutes"
           description: "`regatta attach NODE ps --sort mailbox` shows which."
 
       - alert: RegattaWorkerBlocked
         expr: increase(regatta_workers_blocked_total[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "A process of {{ $labels.node }} has blocked its thread"
+          summary: "A process of {{ $labels.node }} has blocked its thread for more than 500 ms in the last 15 minutes"
           description: "The log names it. Move the work to `spawn_blocking`."
 
       - alert: RegattaEntityStoreFailing
@@ -135,7 +135,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.node }} keeps losing shards of {{ $labels.kind }} in the store"
+          summary: "The store keeps refusing commits of {{ $labels.node }}, because another node has claimed shards of {{ $labels.kind }}"
           description: "Another cluster probably uses the same store."
 
       - alert: RegattaEntitiesBehind
@@ -143,7 +143,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Entities of {{ $labels.kind }} on {{ $labels.node }} do not keep up"
+          summary: "Entities of {{ $labels.kind }} on {{ $labels.node }} do not keep up: more than 0.1 calls per second are refused or abandoned"
           description: "`regatta attach NODE entity top` shows the hot and the slow keys."
 
       - alert: RegattaEntitiesFailing
@@ -182,7 +182,7 @@ groups:
         expr: increase(regatta_outbox_interrupted_total[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.node }} has found work of {{ $labels.kind }} during which a node has ended"
+          summary: "In the last 15 minutes, {{ $labels.node }} has found work of {{ $labels.kind }} that was cut short by the end of a node"
           description: "If nodes keep ending, that work may be the cause. `regatta attach NODE entity waiting {{ $labels.kind }}` shows it, and `entity cancel` deletes it."
 
       - alert: RegattaProjectionBehind
@@ -190,7 +190,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The projection {{ $labels.projection }} of {{ $labels.kind }} lags by more than a minute"
+          summary: "{{ $labels.projection }} of {{ $labels.kind }} lags by more than a minute"
           description: "`regatta attach NODE entity projections {{ $labels.kind }}` shows its trouble. If it has none, its statements or its database are too slow."
 
       - alert: RegattaProjectionIncomplete
@@ -198,5 +198,5 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "The tables of the projection {{ $labels.projection }} of {{ $labels.kind }} are incomplete"
+          summary: "The tables of {{ $labels.projection }} of {{ $labels.kind }} are incomplete"
           description: "`regatta attach NODE entity projections {{ $labels.kind }}` tells why. Unless a rebuild is under way, use `entity rebuild {{ $labels.kind }} {{ $labels.projection }}`."

@@ -27,6 +27,8 @@ mod cluster {
     mod leave;
     mod life;
     mod log;
+    #[cfg(feature = "http")]
+    mod manual;
     mod members;
     mod metrics;
     #[cfg(feature = "http")]

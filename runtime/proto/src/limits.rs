@@ -84,92 +84,113 @@ pub const CIRCUITS_MAX: usize = 4_096;
 pub const CIRCUITS_PER_PRINCIPAL_MAX: usize = 1_024;
 
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
+///
+/// # Long paths
+/// With the default windows, a connection carries 6 MiB of large messages per round trip, or 1 MiB of one sender's small
+/// messages. When a backlog needs more and a round trip takes at least 4 ms, the connection becomes *wide* until it ends.
+/// It then carries 12 MiB of ordered messages of any size. Small unordered messages stay at about 1 MiB.
+///
+/// The two windows of a wide connection have grown by 16 MiB together. A node widens a connection only within half of
+/// [`Limits::held_bytes_max`], so the default has room for about 30 wide connections.
+///
+/// Over TCP, a small message waits for all that is in flight. If the path of a wide connection suddenly narrows, that can
+/// take seconds.
+// The comments of the fields are the table in `docs/reference/SETTINGS.md`. Each ends with the default.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Largest message body. Default 1 MiB. A node configured with more than [`MESSAGE_BYTES_CEILING`] does
-    /// not start.
+    /// The largest message body between two nodes. The lower value of the two applies, and the sender of a larger
+    /// body gets `TooLarge`. A node does not start with more than 16 MiB. Default 1 MiB.
     pub message_bytes_max: usize,
-    /// Unfinished large bodies and the frames held behind them, per peer. Default 40 MiB.
+    /// Memory for one peer's partly received large messages and the messages behind them, plus 4.5 KiB for each
+    /// sender that waits. A peer that needs more is disconnected. Default 40 MiB.
     pub reassembly_bytes_max: usize,
-    /// How long a peer with unfinished large bodies may send no signal data at all. Then their streams are reset,
-    /// or the connection is closed if a message would be lost. Default 30 s.
+    /// How long a peer may send no message data while a large message is incomplete. The stream is then reset, or the
+    /// peer is disconnected if a message would be lost. Default 30 s.
     pub reassembly_timeout: Duration,
-    /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, the windows
-    /// of long paths, and queues above their high-water marks. Above it, the certificate that holds the most loses its largest
-    /// connection. Default 1 GiB.
+    /// Memory for all peers together: partly received messages, links and monitors, names of clients, unsent control
+    /// messages, the growth of windows, and send queues above [`Limits::queue_bytes_high`]. Above it, the certificate
+    /// that holds the most, apart from windows, loses its largest connection. Default 1 GiB.
     pub held_bytes_max: usize,
-    /// High-water mark of a connection's queue: above it, senders wait. Senders with little queued are then admitted from a reserve
-    /// of the same size. Default 4 MiB.
+    /// The size at which a connection's send queue is full. Senders with a backlog then wait, and other senders use a
+    /// reserve of the same size. Default 4 MiB.
     pub queue_bytes_high: usize,
-    /// Low-water mark of a connection's queue: below it, waiting senders continue. Default 1 MiB.
+    /// The size to which a full send queue must drain before waiting senders continue. Default 1 MiB.
     pub queue_bytes_low: usize,
-    /// Receive window of a stream. Default 1 MiB. With the default, a sender on a long path may use several streams.
+    /// The receive window of a stream. Do not raise it for speed: only with the default can one sender use several
+    /// streams on a long path. Above about 2 MiB, a burst of losses can also make QUIC close the connection.
+    /// Default 1 MiB.
     pub stream_window_bytes: u32,
-    /// Receive window of a connection. Default 8 MiB, which doubles when a long path needs that. Any other value is fixed.
+    /// The receive window of a connection. The default doubles when a long path needs it, and any other value is
+    /// fixed. Default 8 MiB.
     pub connection_window_bytes: u32,
-    /// Unacknowledged bytes that a connection may have sent. Default 8 MiB, which doubles like the receive window.
+    /// The unacknowledged bytes that a node may have sent on a connection. The default doubles when a long path needs
+    /// it, and any other value is fixed. Default 8 MiB.
     pub send_window_bytes: u64,
-    /// A path with a shorter round trip is near: its senders share few lanes, which saves frames, and a lost
-    /// packet delays them only for this long. A path is no longer near once its round trip has been at least
-    /// four times as long for five seconds. Default 1 ms; zero turns this off.
+    /// A path with a shorter round trip is near. Its senders share fewer streams, which saves frames, and a lost
+    /// packet delays them only briefly. The path stops being near after five seconds at four times this value. Zero
+    /// turns this off. Default 1 ms.
     pub near_rtt: Duration,
-    /// Silence after which QUIC ends a connection. Default 10 s. The failure detector normally ends it first, after 3
-    /// to 4 s.
+    /// The silence after which QUIC ends a connection. The failure detector normally ends it first. Default 10 s.
     pub idle_timeout: Duration,
-    /// Silence after which each side sends a keep-alive. Default 2 s.
+    /// The silence after which each side sends a keep-alive. Default 2 s.
     pub keep_alive: Duration,
-    /// Interval between heartbeats to each peer. Default 500 ms.
+    /// The time between heartbeats to each peer. Default 500 ms.
     pub heartbeat_interval: Duration,
-    /// Silence after which a node is suspected and other nodes are asked about it. Default 2 s. This and the
-    /// next two timeouts are multiplied by up to eight when this node itself runs late, and grow with the
-    /// logarithm of the cluster's size above 100 nodes.
+    /// The silence after which a node suspects a peer, and asks other nodes about it. This timeout and the next two
+    /// grow up to eightfold when the node itself runs late. Above 100 nodes, they also grow with the logarithm of the
+    /// cluster's size. Default 2 s.
     pub suspect_after: Duration,
-    /// Silence after which a suspect is down if every node that was asked reports no recent sign of life.
+    /// The silence after which a suspect is down, if the nodes that were asked have not heard from it either.
     /// Default 3 s.
     pub down_denied_after: Duration,
-    /// Silence after which a suspect is down if answers are missing. Default 4 s.
+    /// The silence after which a suspect is down, if some nodes do not answer or there is no node to ask.
+    /// Default 4 s.
     pub down_unanswered_after: Duration,
-    /// Time from the first packet to the end of the handshake. Default 3 s.
+    /// The time from the first packet after which an unfinished handshake fails. Default 3 s.
     pub handshake_timeout: Duration,
-    /// Time that a peer has to answer the first packet when the engine dials it on its own; from then on
-    /// [`handshake_timeout`] applies. Default 1 s.
-    ///
-    /// [`handshake_timeout`]: Self::handshake_timeout
+    /// How long a node waits for a first answer when it dials a member automatically. After that answer,
+    /// [`Limits::handshake_timeout`] applies. Default 1 s.
     pub redial_timeout: Duration,
     /// How long a node that shuts down waits for its peers to acknowledge what it has sent. Default 80 ms.
     pub leave_timeout: Duration,
-    /// How long a lost node is dialled, and a node that left is remembered. A lost voter is forgotten only
-    /// while most voters are connected. Default 24 h.
+    /// How long a lost node is dialled and counts as a voter, and how long a node that left is remembered. A lost
+    /// voter is forgotten only while most voters are connected. With a roster, it is at most 5 min. Default 24 h.
     pub forget_after: Duration,
-    /// Default deadline of queries and remote spawns. Default 5 s.
+    /// The deadline of attach queries, and of remote spawns and claims of confirmed names that set none. It does not
+    /// apply to calls to servers. Default 5 s.
     pub call_timeout: Duration,
-    /// Half-open connections above which a dialer must prove its address (QUIC Retry). Default 64.
+    /// The number of handshakes in progress above which a new peer over UDP must prove its address (QUIC Retry).
+    /// Default 64.
     pub half_open_retry: usize,
-    /// Half-open connections above which a new one replaces one that is older than [`HALF_OPEN_GRACE`], or is
-    /// refused. Default 512.
+    /// The number of handshakes in progress above which a new handshake replaces one that is older than 250 ms, or
+    /// else is refused. Default 512.
     pub half_open_max: usize,
-    /// Half-open connections from one address above which that address must be proven. Default 16.
+    /// As [`Limits::half_open_retry`], for the handshakes from one IP address. Default 16.
     pub half_open_retry_per_address: usize,
-    /// Half-open connections from one address above which new ones from there are refused. Default 128.
+    /// The number of handshakes in progress from one IP address above which new peers at that address are refused. It
+    /// does not apply to TCP. Default 128.
     pub half_open_max_per_address: usize,
-    /// Links and monitors across one connection, plus unlinks and expired spawns that the peer has not
-    /// answered. Default 262,144.
+    /// Links and monitors across one connection, plus unlinks and expired spawns that the peer has not answered.
+    /// Above it, the peer is disconnected. Default 262,144.
     pub watches_per_connection_max: usize,
-    /// Members above which reports of further nodes are ignored. For a node that is dialled only on demand, all known
-    /// members count. For a node of the mesh, only the reported members that await their first handshake count. A node
-    /// that connects is always accepted. Default 4,096.
+    /// The number of known members above which a node ignores reports of further nodes. For a report of a node of the
+    /// mesh, only the reported members that await their first handshake count. A node that connects is always
+    /// accepted, and replaces a lost node if that is safe. Default 4,096.
     pub members_max: usize,
-    /// Connected clients that use the same certificate. Default 1,024.
+    /// Connected clients with the same certificate. Further clients are refused. Default 1,024.
     pub clients_max: usize,
-    /// Global names and group memberships of one peer, together; each join counts. Default 262,144.
+    /// Global names and group memberships of one node, where each join counts. Registering a further name fails with
+    /// `TooMany`, and a peer that announces more is disconnected. Default 262,144.
     pub names_per_peer_max: usize,
-    /// How long a confirmed name stays valid after the last successful request to the voters; it is renewed
-    /// four times per lease. Must be the same on all nodes. A node does not vote for this long after its
-    /// start. Default 3 s: by the time a crashed node is found to be down, its confirmed names are free.
+    /// How long a confirmed name stays valid without renewal. It must be the same on all nodes. A name is renewed
+    /// four times per lease, and a node does not vote for one lease after its start. With the default, the names of a
+    /// crashed node are free by the time it is found to be down. Default 3 s.
     pub lease: Duration,
-    /// Confirmed names whose votes this node remembers as a voter, or that it lets its roster list. Default 65,536.
+    /// Confirmed names that a voter remembers, or that a roster lists. At the limit, the node votes on no further
+    /// names, or adds none to the roster. Default 65,536.
     pub confirmed_names_max: usize,
-    /// Queries and remote spawns that wait for a reply. Default 65,536.
+    /// Attach queries, remote spawns and `send_acked` calls that wait for a reply. Further queries and spawns fail
+    /// with `TooManyCalls`, and `send_acked` fails with `Busy`. Default 65,536.
     pub calls_max: usize,
 }
 

@@ -53,11 +53,12 @@ pub enum OverflowPolicy {
 /// that is more, it ends with the custom reason `mailbox overflow`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MailboxLimits {
-    /// Maximum number of entries. Default 1,000,000.
+    /// The most entries that the mailbox holds. Default 1,000,000.
     pub messages_max: u64,
-    /// Maximum bytes of message bodies. Default 64 MiB.
+    /// The largest total size of the message bodies in the mailbox. Default 64 MiB.
     pub bytes_max: u64,
-    /// What happens to a message above a limit. Default [`OverflowPolicy::Reject`].
+    /// The [`OverflowPolicy`] for a message that would exceed a limit. `Reject` refuses the message.
+    /// Default `Reject`.
     pub policy: OverflowPolicy,
 }
 

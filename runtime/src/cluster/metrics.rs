@@ -46,7 +46,9 @@ impl ClusterNode {
 
     /// Passes all counters and gauges of the node and its runtime to the recorder of the [`metrics`] crate.
     /// Does nothing if there is no recorder. Call it before each export, or regularly: the example
-    /// `prometheus` does so every second. It reads the depth of every mailbox. `docs/SETTINGS.md` lists the metrics.
+    /// `prometheus` does so every second. It reads the depth of every mailbox. `docs/reference/METRICS.md` lists
+    /// the metrics. The histogram arrives as separate `_bucket`, `_sum` and `_count` series, and
+    /// `regatta_http_refused_total` is left out.
     ///
     /// Each has the label `node`, and those of single connections also have the label `peer`. Gauges of a
     /// connection keep their last value when the connection ends; configure the exporter to drop idle ones.

@@ -1,8 +1,8 @@
-//! The page of settings, limits and metrics, the alert rules and the dashboard agree with the code.
+//! The page of settings and limits, the alert rules and the dashboard agree with the code.
 //!
 //! The tests that need Prometheus's tool are ignored unless asked for. `.ci/run` installs it and runs them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::fs;
 use std::io::Write;
@@ -15,6 +15,7 @@ use regatta_text::units;
 use serde_json::Value;
 
 use super::http::{get, serve};
+use super::manual::{assert_generated, table};
 use super::world::{pair, run};
 
 fn docs(name: &str) -> PathBuf {
@@ -25,17 +26,38 @@ fn read(name: &str) -> String {
     fs::read_to_string(docs(name)).expect("it exists")
 }
 
-/// The lines of the table whose first heading is `heading`, below its head.
-fn rows(heading: &str) -> Vec<String> {
-    let page = read("SETTINGS.md");
-    let lines = page.lines().skip_while(|line| !line.starts_with(&format!("| {heading} |"))).skip(2);
-    lines.take_while(|line| line.starts_with('|')).map(str::to_owned).collect()
+/// The name and the doc comment of each field of a struct in `runtime/`. Links become plain code.
+fn fields(file: &str, name: &str) -> Vec<(String, String)> {
+    let source = read(&format!("../runtime/{file}"));
+    let (_, body) = source.split_once(&format!("pub struct {name} {{\n")).expect("the file has the struct");
+
+    let mut fields = Vec::new();
+    let mut comment = String::new();
+    for line in body.lines().take_while(|line| *line != "}").map(str::trim) {
+        if let Some(text) = line.strip_prefix("///") {
+            comment.push_str(text);
+        } else {
+            let field = line.split([' ', ':']).nth(1).expect("a name follows the visibility");
+            assert!(!comment.is_empty(), "{name}::{field} has no doc comment");
+            fields.push((field.to_owned(), comment.trim().replace("[`", "`").replace("`]", "`")));
+            comment.clear();
+        }
+    }
+    fields
 }
 
-/// The first two cells of each row.
-fn pairs(heading: &str) -> BTreeMap<String, String> {
-    let cell = |row: &str, index| row.split('|').nth(index).expect("a cell").trim().replace('`', "");
-    rows(heading).iter().map(|row| (cell(row, 1), cell(row, 2))).collect()
+/// The table of a struct of limits. The comment of each field must end with the value that `defaults` has.
+fn limits(file: &str, name: &str, defaults: impl Debug) -> String {
+    let defaults = format!("{defaults:#?}");
+    let rows = fields(file, name).into_iter().map(|(field, comment)| {
+        let (meaning, default) = comment.trim_end_matches('.').rsplit_once(" Default ").expect(&comment);
+        let text = default.replace([' ', ',', '`'], "");
+        let duration = units::duration(&text).map(|duration| format!("{duration:?}"));
+        let value = duration.or_else(|_| units::size(&text).map(|bytes| bytes.to_string())).unwrap_or(text);
+        assert!(defaults.contains(&format!(" {field}: {value},")), "{field} is not {default} in {defaults}");
+        [format!("`{field}`"), default.to_owned(), meaning.to_owned()]
+    });
+    table(["Field", "Default", "Meaning"], rows)
 }
 
 /// The metrics of a node with a connection.
@@ -60,7 +82,7 @@ fn promtool(arguments: &[&str], input: &str) {
 }
 
 #[test]
-fn the_page_lists_every_setting_with_its_variable() {
+fn the_page_lists_every_setting_and_limit() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("node.toml");
     let load = |text: &str| {
@@ -68,59 +90,26 @@ fn the_page_lists_every_setting_with_its_variable() {
         NodeSettings::from_sources(Some(&file), [("", ""); 0])
     };
 
-    let mistake = load("unheard_of = 1").expect_err("it is no key").to_string();
-    let (_, known) = mistake.split_once("known fields: ").expect("a list");
-    let known = known.split(", ").map(|key| (key.to_owned(), format!("REGATTA_{}", key.to_uppercase())));
-    assert_eq!(pairs("Key"), known.collect());
-
-    let page = read("SETTINGS.md");
+    let page = read("reference/SETTINGS.md");
     let example = page.split("```").find_map(|block| block.strip_prefix("toml\n")).expect("an example");
     load(example).expect("the example is valid");
-}
 
-#[test]
-fn the_page_lists_every_limit_with_its_default() {
-    fn check(heading: &str, defaults: impl Debug) {
-        let defaults = format!("{defaults:#?}");
-        let fields = defaults.lines().filter_map(|line| line.trim().trim_end_matches(',').split_once(": "));
-        let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    // The table shows fields, so they must have the names of the keys.
+    let settings = fields("src/cluster/settings/values.rs", "NodeSettings");
+    let mistake = load("unheard_of = 1").expect_err("it is no key").to_string();
+    let (_, known) = mistake.split_once("known fields: ").expect("a list");
+    let keys: BTreeSet<&str> = settings.iter().map(|(key, _)| key.as_str()).collect();
+    assert_eq!(keys, known.split(", ").collect::<BTreeSet<_>>());
 
-        let as_debug = |text: String| {
-            let text = text.replace([' ', ','], "");
-            let duration = units::duration(&text).map(|duration| format!("{duration:?}"));
-            duration.or_else(|_| units::size(&text).map(|bytes| bytes.to_string())).unwrap_or(text)
-        };
-        let listed = pairs(heading).into_iter().map(|(name, default)| (name, as_debug(default)));
-        assert_eq!(listed.collect::<BTreeMap<_, _>>(), fields.collect());
-    }
-
-    check("`Limits`", Limits::default());
-    check("`MailboxLimits`", MailboxLimits::default());
-}
-
-/// `UPDATE_MANUAL=1` rewrites the table.
-#[test]
-fn the_page_lists_every_metric() {
-    let row = |family: &str| {
-        let mut lines = family.lines();
-        let (name, help) = lines.next()?.split_once(' ')?;
-        let (_, kind) = lines.next()?.rsplit_once(' ')?;
-        let labels = lines.next()?.split(',').skip(1).filter_map(|label| label.split_once('='));
-        let labels: Vec<String> = labels.map(|(label, _)| format!("`{label}`")).collect();
-        Some(format!("| `{name}` | {kind} | {} | {help} |", labels.join(", ")))
-    };
-    let exposition = exposition();
-    let mut exported: Vec<String> =
-        exposition.split("# HELP ").skip(1).map(|family| row(family).expect(family)).collect();
-    exported.sort();
-
-    if std::env::var_os("UPDATE_MANUAL").is_some() {
-        let head = "| Metric | Type | Other labels | Meaning |\n|---|---|---|---|\n";
-        let table = |rows: &[String]| rows.iter().fold(head.to_owned(), |table, row| table + row + "\n");
-        let page = read("SETTINGS.md").replace(&table(&rows("Metric")), &table(&exported));
-        fs::write(docs("SETTINGS.md"), page).expect("written");
-    }
-    assert_eq!(rows("Metric"), exported, "UPDATE_MANUAL=1 rewrites the table");
+    let rows = settings
+        .into_iter()
+        .map(|(key, meaning)| [format!("`{key}`"), format!("`REGATTA_{}`", key.to_uppercase()), meaning]);
+    let tables = [
+        ("settings", table(["Key", "Variable", "Meaning"], rows)),
+        ("limits", limits("proto/src/limits.rs", "Limits", Limits::default())),
+        ("mailbox limits", limits("src/actor/mailbox.rs", "MailboxLimits", MailboxLimits::default())),
+    ];
+    assert_generated(&docs("reference/SETTINGS.md"), &tables);
 }
 
 #[test]
@@ -129,9 +118,9 @@ fn rules_and_dashboard_name_only_metrics_that_exist() {
     let mut exported: BTreeSet<&str> =
         exposition.lines().filter_map(|line| Some(line.split_once('{')?.0)).collect();
 
-    // Tests of `regatta-entities` compare these pages with a node that hosts entities.
-    let entities = read("ENTITIES.md") + &read("OUTBOX.md") + &read("PROJECTIONS.md");
-    exported.extend(entities.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)));
+    // A test of `regatta-entities` generates this page from a node that hosts entities.
+    let page = read("reference/METRICS.md");
+    exported.extend(page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)));
 
     for file in ["alerts.yml", "alerts.test.yml", "dashboard.json"] {
         let text = read(&format!("monitoring/{file}"));
@@ -142,18 +131,10 @@ fn rules_and_dashboard_name_only_metrics_that_exist() {
 }
 
 #[test]
-fn every_alert_is_on_the_page_and_has_a_test() {
+fn every_alert_has_a_test() {
     let rules = read("monitoring/alerts.yml");
-    let severity = |rule: &str| {
-        let severity = rule.split_once("severity: ")?.1.split(' ').next()?;
-        Some((rule.lines().next()?.to_owned(), severity.to_owned()))
-    };
-    let alerts: BTreeMap<_, _> =
-        rules.split("- alert: ").skip(1).map(|rule| severity(rule).expect(rule)).collect();
-    assert_eq!(pairs("Alert"), alerts);
-
     let tests = read("monitoring/alerts.test.yml");
-    for alert in alerts.keys() {
+    for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{alert} has no test");
     }
 }

@@ -174,7 +174,7 @@ fn check_reports_a_shard_without_an_owner() {
 }
 
 #[test]
-fn the_metrics_of_a_node_are_those_of_the_manual() {
+fn a_node_exports_the_number_of_its_live_entities_by_kind() {
     run(async {
         let node = alone();
         let metrics = Metrics::of(&node);
@@ -182,13 +182,6 @@ fn the_metrics_of_a_node_are_those_of_the_manual() {
 
         let page = metrics.page();
         assert!(page.contains("regatta_entities_live{node=\"n0\",kind=\"tally\"} 1\n"), "{page}");
-
-        let served =
-            page.lines().filter_map(|line| line.strip_prefix("# HELP regatta_entities_")?.split_once(' '));
-        let rows: Vec<String> =
-            served.map(|(name, about)| format!("| `regatta_entities_{name}` | {about} |")).collect();
-        let manual = include_str!("../../../../docs/ENTITIES.md").lines();
-        assert_eq!(manual.filter(|line| line.starts_with("| `regatta_entities_")).collect::<Vec<_>>(), rows);
     });
 }
 

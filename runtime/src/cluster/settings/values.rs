@@ -18,7 +18,7 @@ use super::variables::bare;
 use crate::cluster::trust::{ClusterSecret, Issuer};
 use crate::net::TcpMode;
 
-/// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/SETTINGS.md` lists them.
+/// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/reference/SETTINGS.md` lists them.
 ///
 /// Without any setting, the node has the name of its host and the user's development identity, and listens on a free
 /// port of the loopback address.
@@ -35,30 +35,54 @@ use crate::net::TcpMode;
 ///     Ok(())
 /// }
 /// ```
+// The comments of the fields are the table of that page.
 #[derive(Debug, Clone)]
 pub struct NodeSettings {
+    /// The node's name. The default is the name in its certificate, or else the host name up to the first dot.
     pub(super) name: Option<NodeName>,
+    /// The IP:PORT that the node listens on. The default is a free port on 127.0.0.1.
     pub(super) address: SocketAddr,
+    /// A list of HOST or HOST:PORT at which other nodes dial this node. The default is derived from `address`.
     pub(super) advertise: Vec<HostPort>,
+    /// Whether the node also uses TCP: `off`, `fallback` or `prefer`. The default is `off`.
     pub(super) tcp: TcpMode,
+    /// A list of HOST:PORT at which the node looks for its cluster. The default is an empty list.
     pub(super) seeds: Vec<Seed>,
+    /// The cluster's secret, or two secrets during a rotation.
     pub(super) secret: Option<ClusterSecret>,
+    /// A file that contains the secret. The node reads it once, when it starts.
     pub(super) secret_file: Option<PathBuf>,
+    /// The folder with the node's certificate. The node reloads it when it changes.
     pub(super) identity: Option<PathBuf>,
+    /// Who issued the certificate in `identity`: `regatta` or `other`. The default is `regatta`.
     pub(super) issuer: Issuer,
-    /// Whether the development identity may be used beyond loopback, if that is set.
+    /// Whether the node may use the development identity. By default, it may do so only on a loopback address.
     pub(super) development: Option<bool>,
+    /// The file with the node's access control list. The node reloads it when it changes.
     pub(super) acl: Option<PathBuf>,
+    /// The file to which the node writes its audit log.
     pub(super) audit: Option<PathBuf>,
+    /// The number of nodes in the cluster. A node is ready only while it reaches more than half of them, and a
+    /// confirmed name needs as many votes. A node with a roster ignores this setting.
     pub(super) expect_nodes: Option<usize>,
+    /// How long a lost node is dialled and counts as a voter. It must be at least `10s`, and overrides the limit of
+    /// the same name. If it is shorter than three leases, the node uses three leases. The default is `24h`, or `5min`
+    /// with a roster.
     pub(super) forget_after: Option<Duration>,
+    /// The IP:PORT at which the node serves its probes and metrics.
     pub(super) http: Option<SocketAddr>,
+    /// How long the node may take to hand over its work, as after SIGTERM. Your own program must pass it to
+    /// `leave_on_signal`. The default is `25s`.
     pub(super) leave_within: Duration,
 }
 
 impl NodeSettings {
     /// Reads the file that the variable `REGATTA_SETTINGS` names, if it is set, and then the other variables, which
     /// override the file.
+    ///
+    /// An unknown variable that resembles a setting, as `REGATTA_ACL_FILE` does, is an error. Other unknown variables are
+    /// ignored, and so are those that Kubernetes and Docker add for a service or a link. `REGATTA_SEEDS` is ignored if it
+    /// is just a number, because tests use that variable for their number of random seeds.
     ///
     /// # Errors
     /// The file cannot be read, or it or a variable has a mistake. The error tells where.

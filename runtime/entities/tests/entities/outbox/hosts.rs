@@ -1,5 +1,9 @@
 //! Hosts that follow each other on a store: migrations, ids that expire, and cursors.
 
+#[path = "../../../../tests/cluster/manual.rs"]
+mod manual;
+
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +13,11 @@ use regatta_entities::typed::{Context, Durable, Handle, Never, Stop, handlers};
 use regatta_entities::{QueryError, Start, StoredState};
 use serde::{Deserialize, Serialize};
 
-use crate::entities::world::{Do, LONG, Metrics, alone, alone_with_clock, builder, host, run, until};
+use self::manual::{assert_generated, table};
+use super::wallets::{Balances, wallets_on};
+use crate::entities::world::{
+    Do, LONG, Metrics, alone, alone_with_clock, builder, cluster, host, identity, run, until,
+};
 use crate::kind::{Hosting, Kind};
 
 /// Version 2 counts in hundredths, and version 3 has forgotten version 1.
@@ -121,18 +129,62 @@ fn the_cursor_of_a_store_that_was_replaced_has_expired() {
 }
 
 #[test]
-fn the_manual_has_the_metrics_of_the_outbox() {
+fn the_manual_lists_every_metric_and_alert() {
     run(async {
-        let node = alone();
-        let metrics = Metrics::of(&node);
-        host(builder(&Arc::default()), &node).await.call("k", Do::Add).await.expect("a reply");
+        // Some metrics appear only with a peer, and some only once a projection has been measured.
+        let nodes = cluster(2, &identity()).await;
+        let metrics = Metrics::of(&nodes[0]);
+        let hosting = wallets_on(Simulated::default()).shards(1).projection::<Balances<1>>();
+        let _wallets = host(hosting, &nodes[0]).await;
+        until(async || metrics.page().contains("regatta_outbox_projection_lag_seconds")).await;
 
-        let page = metrics.page();
-        let served =
-            page.lines().filter_map(|line| line.strip_prefix("# HELP regatta_outbox_")?.split_once(' '));
-        let rows =
-            Vec::from_iter(served.map(|(name, about)| format!("| `regatta_outbox_{name}` | {about} |")));
-        let manual = include_str!("../../../../../docs/OUTBOX.md").lines();
-        assert_eq!(Vec::from_iter(manual.filter(|line| line.starts_with("| `regatta_outbox_"))), rows);
+        let exposition = metrics.page();
+        let mut families: Vec<&str> = exposition.split("# HELP ").skip(1).collect();
+        families.sort_unstable();
+        let metrics_of = |part: &str| {
+            let families = families.iter().filter(|family| part_of(family) == part);
+            let rows = families.map(|family| metric_row(family).expect(family));
+            table(["Metric", "Type", "Other labels", "Meaning"], rows)
+        };
+
+        let rules = include_str!("../../../../../docs/monitoring/alerts.yml");
+        let alerts = rules.split("- alert: ").skip(1).map(|rule| alert_row(rule).expect(rule));
+
+        let mut tables =
+            Vec::from(["node", "entities", "outbox", "projections"].map(|part| (part, metrics_of(part))));
+        tables.push(("alerts", table(["Alert", "Severity", "Fires", "Summary"], alerts)));
+        assert_generated(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/METRICS.md"),
+            &tables,
+        );
     });
+}
+
+/// The table that lists a metric.
+fn part_of(family: &str) -> &'static str {
+    match family.split('_').collect::<Vec<_>>()[..] {
+        [_, "outbox", "projection", ..] => "projections",
+        [_, "outbox", ..] => "outbox",
+        [_, "entities", ..] => "entities",
+        _ => "node",
+    }
+}
+
+/// A family has a line of help, a line with its type, and samples whose first label is `node`.
+fn metric_row(family: &str) -> Option<[String; 4]> {
+    let mut lines = family.lines();
+    let (name, help) = lines.next()?.split_once(' ')?;
+    let (_, kind) = lines.next()?.rsplit_once(' ')?;
+    let labels = lines.next()?.split(',').skip(1).filter_map(|label| label.split_once('='));
+    let labels: Vec<String> = labels.map(|(label, _)| format!("`{label}`")).collect();
+    Some([format!("`{name}`"), kind.to_owned(), labels.join(", "), help.to_owned()])
+}
+
+fn alert_row(rule: &str) -> Option<[String; 4]> {
+    let value = |key: &str| rule.lines().find_map(|line| line.trim().strip_prefix(key));
+    let name = rule.lines().next()?;
+    let severity = value("labels: { severity: ")?.trim_end_matches(" }");
+    let fires = value("for: ").map_or("at once".to_owned(), |time| format!("after {time}"));
+    let summary = value("summary: ")?.trim_matches('"').replace("{{ $labels.", "*").replace(" }}", "*");
+    Some([format!("`{name}`"), severity.to_owned(), fires, summary])
 }

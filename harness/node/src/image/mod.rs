@@ -12,6 +12,29 @@
 //! | `settings` | what an image says about its program |
 //! | `users` | finds a user among those of an image |
 //! | `nodes` | joins the images with a scenario |
+//!
+//! # The design
+//!
+//! An image changes only what a machine mounts, and what its commands start with. No engine takes part in a run, so the
+//! tracer, the faults and the life cycle are those of any program.
+//!
+//! ```text
+//!  compose.yaml ── Compose ──► init ──► scenario file ─┐
+//!                                                      ├──► root of a machine:  tmpfs     new at each start
+//!  engine or archive ── check, unpack ──► cache ───────┘                        base      /etc/hosts, places for mounts
+//!                                                                               image     read-only, shared by all runs
+//! ```
+//!
+//! - **Other tools do their own jobs.** Compose resolves its files, and an engine builds, pulls and saves. `init`
+//!   translates once, into an ordinary scenario, so a run never reads a Compose file.
+//! - **A digest stands for the files.** It is the hash of the image's configuration, which lists the hashes of the layers.
+//!   The unpacking checks them, follows links only within the image, and names the entry of the cache last. A run records
+//!   the digests.
+//! - **Only volumes outlive a start.** They lie in the data folder, where the model of the disk already decides what a
+//!   power cut leaves.
+//! - **Users are records of the tracer.** A user namespace without privileges has one id. So the cache keeps the owners of
+//!   an image's files in a table, and the tracer answers the calls on users, groups and owners. Permissions are not
+//!   enforced between those users. `namespace` has no tracer, and therefore one user for each node.
 
 mod archive;
 mod error;

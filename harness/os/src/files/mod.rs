@@ -30,6 +30,16 @@
 //! | `writes` | the faults that wait for a write, or let it fail |
 //! | `temporary` | the temporary folders of a run |
 //! | `remover` | removes such a folder, also after `kill -9` |
+//!
+//! # How calls are seen
+//!
+//! The harness sees the calls that change or sync files in two ways, because neither is enough:
+//!
+//! - **Redefined functions** are cheap, and need nothing of the kernel. They miss the calls that rustix, and so tempfile,
+//!   makes without glibc. A missed sync would blame a correct service.
+//! - **A seccomp filter** sees every call, but a trapped call takes about eight times as long as a plain call. It also
+//!   needs the signal `SIGSYS`, and child programs inherit it. So it traps only the calls from the suite's own code, which
+//!   leaves out glibc.
 
 mod calls;
 mod content;

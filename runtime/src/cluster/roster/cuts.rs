@@ -1,4 +1,25 @@
 //! Which members stand aside when some do not reach each other. All nodes compute the same from the same rows.
+//!
+//! # The rule
+//!
+//! In its row, a member lists the members to which it has had no connection for half a lease. Two members are *cut* from
+//! each other if each lists the other, so a crash alone never makes a cut.
+//!
+//! A row also has the member's *stake*, which says what the cluster would lose with it. A host of entities has the highest
+//! stake, followed by a candidate for a unique process, and then by a member that only calls others. In each of these
+//! classes, a member that has served ranks above one that has not. A stake never falls, so standing aside does not change
+//! it. While any row has no stake, because an older release wrote it, all stakes count as equal.
+//!
+//! From the same rows, every node computes the same set of *losers*. For each stake, from the highest down, it does this:
+//!
+//! 1. It takes out each member that is cut from a remaining member with a higher stake.
+//! 2. It repeatedly takes out the member with the most cuts to others of this stake, until no such cut is left. In a tie,
+//!    it takes out the member with more cuts to other stakes, and then the most junior member.
+//! 3. It puts back each member from step 2 that has no cut with the remaining members.
+//!
+//! A member that has been a loser for half a lease *stands aside*: it gives up its names and reports that it is not ready.
+//! It keeps its row. A member that is new or has stood aside becomes ready once it is not a loser, and can reach every
+//! senior member that is not a loser.
 
 use std::collections::{BTreeMap, BTreeSet};
 

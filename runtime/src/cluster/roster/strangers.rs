@@ -2,6 +2,21 @@
 //!
 //! Such members are either another deployment that uses the same database, or the remains of this one from before its
 //! secret was changed. The node can tell those apart only by watching their rows.
+//!
+//! # The rule
+//!
+//! A member's row has fingerprints of the CAs that vouch for its certificate, and of the CAs that it trusts. Two nodes are
+//! *strangers* if one trusts none of the other's issuers. Rows without fingerprints make no strangers.
+//!
+//! A node that does not serve *keeps out* if at least half of the other members are strangers to it, not counting losers.
+//! It does not register, and deletes its row if it has one. A node serves only after a read has shown its own row. So if
+//! two strangers register at once, at least one sees the other and keeps out.
+//!
+//! The rows of strangers may also be left over from before the secret was changed. A node that keeps out removes them once
+//! all of them have stood still for a lease plus 6 s. If it has seen one of them renewed, it waits a lease plus a minute.
+//!
+//! Fingerprints do not show every reason for distrust, such as a revoked certificate. Such a node gets a row, but it has
+//! never served, so it displaces no member of its own class or a higher class.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -80,7 +80,6 @@ jobs:
           # Reports and findings, what each failed scenario has left, and the built command.
           path: |
             results/runs
-            results/self-test
             target/archive
             target/compat/programs/**/target/regatta
             target/explored

@@ -3,7 +3,6 @@
 //! A page has a generated part between `<!-- figures: NAME -->` and `<!-- end -->`.
 
 mod chart;
-mod endurance;
 mod run;
 mod shop;
 mod tables;
@@ -11,7 +10,6 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::endurance::Endurance;
 use crate::run::{ETHERNET, Run};
 use crate::shop::Shops;
 
@@ -42,8 +40,6 @@ fn the_pages_show_the_stored_run() {
         "the stored run of the shops has {} rounds. Run scripts/compare-shop",
         shops.rounds
     );
-    let endurance = Endurance::stored();
-    assert!(endurance.seconds >= 3_600, "run scripts/compare-shop endure");
 
     for file in ["README.md", "docs/PERFORMANCE.md"] {
         let page = read(file);
@@ -55,7 +51,7 @@ fn the_pages_show_the_stored_run() {
             let (name, _) = part.split_once(" -->").expect("the comment ends");
             let (_, rest) = part.split_once("<!-- end -->").expect("the figures end");
             let figures = match name {
-                "endurance" => endurance.table(),
+                "headline" => tables::headline(&run) + &shops.headline(),
                 _ => shops.named(name).unwrap_or_else(|| tables::named(name, &run)),
             };
             expected += &format!("<!-- figures: {name} -->\n{figures}<!-- end -->{rest}");

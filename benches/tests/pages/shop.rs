@@ -34,6 +34,9 @@ struct Measure {
     is_rate: bool,
 }
 
+/// The other shops: their names in the stored run, and on the pages.
+const BY_HAND: [(&str, &str); 2] = [("by-hand", "by hand"), ("in-batches", "by hand, in batches")];
+
 const MEASURES: [Measure; 6] = [
     Measure { title: "completed orders, uniform keys", pointers: &["/uniform/rate"], is_rate: true },
     Measure { title: "completed orders, one hot item", pointers: &["/hot/rate"], is_rate: true },
@@ -83,9 +86,29 @@ impl Shops {
             )),
             "shop-near" => Some(self.full_table(0)),
             "shop-far" => Some(self.full_table(1)),
-            "shop-headline" => Some(self.table(1, &MEASURES[..4])),
             _ => None,
         }
+    }
+
+    /// The shop's rows of the README, each beside the better of the shops by hand.
+    pub(crate) fn headline(&self) -> String {
+        let row = |measure: &Measure| {
+            let ours = self.figures("template", 1, measure);
+            let others = BY_HAND.map(|(shop, name)| (self.figures(shop, 1, measure), name));
+            let merit = |figures: &[f64]| {
+                let mean = geometric_mean(figures).expect("there are rounds");
+                if measure.is_rate { mean } else { -mean }
+            };
+            let best = others.iter().max_by(|one, other| merit(&one.0).total_cmp(&merit(&other.0)));
+            let (theirs, name) = best.expect("there are shops by hand");
+            format!(
+                "| shop: {} | {} | {} | {name} |\n",
+                measure.title,
+                measure.mean(&ours),
+                measure.mean(theirs)
+            )
+        };
+        [&MEASURES[0], &MEASURES[2]].map(row).concat()
     }
 
     /// With the light load, and with the counts if the run has them at this delay.
@@ -105,7 +128,7 @@ impl Shops {
     fn rows(&self, delay_ms: u64, measures: &[Measure]) -> String {
         let row = |measure: &Measure| {
             let ours = self.figures("template", delay_ms, measure);
-            let [plain, batched] = ["by-hand", "in-batches"].map(|shop| {
+            let [plain, batched] = BY_HAND.map(|(shop, _)| {
                 let theirs = self.figures(shop, delay_ms, measure);
                 format!("{}<br>{}", measure.mean(&theirs), ratio(&ours, &theirs))
             });

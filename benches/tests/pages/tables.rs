@@ -15,18 +15,21 @@ pub(crate) const PEERS: [Named; 4] = [
     ("rusm-cluster", "rusm-cluster"),
 ];
 
+const ROUND_TRIP: Named = ("rtt_p50_us", "idle round trip, p50");
+const CALLS: Named = ("calls_per_s", "typed calls per second");
+const LARGE_MESSAGES: Named = ("bulk_mib_per_s", "messages of 1 MiB");
 const BESIDE_KIB: Named = ("beside_1kib_p99_us", "beside a flood of 1 KiB, p99");
 const KIB_FLOOD_RATE: Named = ("beside_1kib_flood_mib_per_s", "rate of the flood of 1 KiB");
 
 pub(crate) const HEADLINE: [Named; 8] = [
-    ("rtt_p50_us", "idle round trip, p50"),
+    ROUND_TRIP,
     BESIDE_KIB,
     ("beside_1mib_p99_us", "beside a flood of 1 MiB, p99"),
     ("saturation_rt_per_s", "round trips per second"),
     ("flood_msgs_per_s", "one-way messages per second"),
-    ("bulk_mib_per_s", "messages of 1 MiB"),
+    LARGE_MESSAGES,
     ("call_p50_us", "typed call, p50"),
-    ("calls_per_s", "typed calls per second"),
+    CALLS,
 ];
 pub(crate) const FLOOD_RATES: [Named; 2] =
     [KIB_FLOOD_RATE, ("beside_1mib_flood_mib_per_s", "rate of the flood of 1 MiB")];
@@ -51,6 +54,20 @@ pub(crate) fn named(name: &str, run: &Run) -> String {
         "behind" => behind(run, "UDP") + &behind(&Run::over_tcp(), "TCP"),
         _ => panic!("there are no figures named {name}"),
     }
+}
+
+/// The README's table, with the other system that does best in each measure.
+pub(crate) fn headline(run: &Run) -> String {
+    let row = |(measure, label): Named| {
+        let advantage = |peer: &str| Some(run.compare(ETHERNET, peer, measure)?.advantage.mean);
+        let peers = PEERS.into_iter().filter_map(|peer| Some((advantage(peer.0)?, peer)));
+        let (_, (best, name)) = peers.min_by(|one, other| one.0.total_cmp(&other.0)).expect("a peer has it");
+        let [ours, theirs] =
+            [REGATTA, best].map(|system| run.figure(ETHERNET, system, measure).expect("it was compared"));
+        format!("| {label} | {ours} | {theirs} | {name} |\n")
+    };
+    let rows = [ROUND_TRIP, CALLS, LARGE_MESSAGES].map(row).concat();
+    format!("|  | Regatta | Best other | Which is |\n|---|---:|---:|---|\n{rows}")
 }
 
 /// Regatta, under this label, beside the other systems.

@@ -1,7 +1,8 @@
 //! The protocol engine of Regatta: the whole network side of a node as one value, without I/O.
 //!
 //! **This crate is internal to Regatta, and any release may change its API.** Applications use the crate `regatta`, which
-//! runs this engine over a socket, and re-exports the types that they need. `docs/WIRE.md` describes the bytes.
+//! runs this engine over a socket, and re-exports the types that they need. `docs/contributing/WIRE.md` describes
+//! the bytes.
 //!
 //! | To | Start with |
 //! |---|---|

@@ -10,7 +10,7 @@ use super::{Server, ServerRef, StartError};
 use crate::actor::ProcessHandle;
 use crate::sync::thread_local;
 
-/// Why a process did not start. Nodes send this to remote supervisors, as `docs/WIRE.md` specifies.
+/// Why a process did not start. Nodes send this to remote supervisors, as `docs/contributing/WIRE.md` specifies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartFailure {
     pub(crate) error: StartError,

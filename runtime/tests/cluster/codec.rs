@@ -177,7 +177,7 @@ fn a_value_of_another_shape_is_refused() {
     refused_both_ways(Ask::Clear(1), "found integer", New::Clear { key: 1 }, "found a struct");
 }
 
-/// The list in `docs/UPGRADE.md`.
+/// The list in `docs/VERSIONS.md`.
 #[test]
 fn a_change_that_leaves_no_trace_in_the_message_is_not_noticed() {
     messages! {

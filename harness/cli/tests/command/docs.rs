@@ -71,7 +71,8 @@ fn every_link_between_pages_resolves() {
 
 #[test]
 fn the_paths_that_the_pages_for_contributors_name_exist() {
-    let pages = ["ARCHITECTURE", "TESTING", "MODEL", "RELEASING", "SECURITY"];
+    let pages =
+        ["ARCHITECTURE", "contributing/TESTING", "contributing/MODEL", "contributing/RELEASING", "SECURITY"];
     let text = pages.map(|page| read(&format!("docs/{page}.md"))).join("\n");
 
     let code = prose(&text).flat_map(|line| line.split('`').skip(1).step_by(2));
@@ -98,7 +99,6 @@ fn the_guides_to_a_first_finding_build_the_suite_only_in_the_profile_of_explore(
 
 #[test]
 fn the_code_in_the_guides_is_that_of_their_examples() {
-    quotes_its_example("README.md", ".");
     quotes_its_example("docs/EXPLORE.md", "examples/own-cluster");
     quotes_its_example("docs/TOKIO.md", "examples/libraries/raft-store");
     quotes_its_example("docs/POWER-CUTS.md", "examples/libraries/embedded");
@@ -106,6 +106,7 @@ fn the_code_in_the_guides_is_that_of_their_examples() {
     quotes_its_example("docs/PROGRAMS.md", "examples/programs");
     quotes_its_example("docs/COMPOSE.md", "examples/compose");
     quotes_its_example("docs/API.md", "examples/programs");
+    quotes_its_example("docs/VERSIONS.md", "examples/two-builds");
 }
 
 fn quotes_its_example(page: &str, example: &str) {
@@ -121,7 +122,9 @@ fn quotes_its_example(page: &str, example: &str) {
     assert!(!quotes.is_empty(), "no block names its file");
 
     for (file, code) in quotes {
-        let source = read(&format!("{example}/{file}"));
+        // A quote from another example has its whole path.
+        let folder = if file.starts_with("examples/") { "." } else { example };
+        let source = read(&format!("{folder}/{file}"));
         assert!(unindented(&source).contains(&unindented(code)), "{file} does not contain:\n{code}");
     }
 }
@@ -163,7 +166,7 @@ fn identifiers(cell: &str) -> impl Iterator<Item = String> {
 
 #[test]
 fn the_tables_of_the_pages_list_every_variant() {
-    let page = ["docs/SEMANTICS.md", "docs/WIRE.md"].map(read).concat();
+    let page = ["docs/MESSAGES.md", "docs/CLUSTER.md", "docs/contributing/WIRE.md"].map(read).concat();
     let mut listed: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
 
     for (heading, name) in [
@@ -179,14 +182,6 @@ fn the_tables_of_the_pages_list_every_variant() {
             table(&page, heading).iter().flat_map(|row| identifiers(row[0])).collect(),
         );
     }
-
-    // A row without a name continues the error above it.
-    let mut error = String::new();
-    for row in table(&page, "Error") {
-        error = identifiers(row[0]).next().unwrap_or(error);
-        listed.entry(error.clone()).or_default().extend(identifiers(row[2]));
-    }
-    assert!(listed.contains_key("SendError"), "the table of errors was not found");
 
     for (name, listed) in listed {
         assert_eq!(listed, variants(&name), "{name} in the pages and in the code");

@@ -1,6 +1,7 @@
 //! The rules by name. The text of a rule is both its doc comment and the title of its findings.
 //!
-//! The drills have their own texts, in `drills::rule`. `docs/MODEL.md` lists the promises that have no rule.
+//! The drills have their own texts, in `drills::rule`. `docs/contributing/MODEL.md` lists the promises that
+//! have no rule.
 
 macro_rules! rules {
     ($($name:ident = $text:literal,)+) => {

@@ -1,5 +1,5 @@
 //! The wire format. Lane frames have a compact binary encoding; control messages and heartbeats are protobuf.
-//! See `docs/WIRE.md`.
+//! See `docs/contributing/WIRE.md`.
 
 pub(crate) mod address;
 pub mod codec;

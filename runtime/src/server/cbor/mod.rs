@@ -1,7 +1,8 @@
 //! Serde's data model in CBOR (RFC 8949), such that a value is read as it was meant, or refused.
 //!
 //! `cbor4ii` writes and reads the items. The mapping is ours, because those of the libraries lose information: they read
-//! `Some(None)` as `None`, and the value behind a variant as its content. `docs/WIRE.md` has the mapping as a table.
+//! `Some(None)` as `None`, and the value behind a variant as its content. `docs/contributing/WIRE.md` has the
+//! mapping as a table.
 //!
 //! | File | Its job |
 //! |---|---|

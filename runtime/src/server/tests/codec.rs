@@ -116,7 +116,7 @@ fn a_value_is_decoded_whole_or_not_at_all() {
     });
 }
 
-/// The table of changes in `docs/UPGRADE.md`.
+/// The table of changes in `docs/VERSIONS.md`.
 #[test]
 fn a_changed_type_reads_what_it_can_hold() {
     seeded(async |rng| {

@@ -1,4 +1,4 @@
-//! Frames and streams, written by hand from `docs/WIRE.md`.
+//! Frames and streams, written by hand from `docs/contributing/WIRE.md`.
 
 use quinn_proto::{Dir, StreamId};
 use regatta_proto::engine::RawConnection;

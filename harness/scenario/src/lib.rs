@@ -50,7 +50,7 @@ pub use model::{Capability, Cell, Scenario, World};
 #[doc(hidden)]
 pub use read::{
     CELLS_MAX, DiscoverError, FILE_BYTES_MAX, Loaded, behaviours, check, discover, load, load_fault,
-    load_stored, load_str, read_text, schema,
+    load_stored, load_str, read_text, schema, schema_of_behaviours,
 };
 pub use regatta_text::units::duration;
 pub use regatta_text::{columns, diagnostic, exit, files, name_text, printable, shell};

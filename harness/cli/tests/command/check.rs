@@ -1,6 +1,5 @@
 //! What `regatta check` says about wrong files, and that every file of the repository is right.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -70,48 +69,11 @@ fn a_path_that_is_not_there_and_a_wrong_flag_are_usage_errors() {
     assert_eq!(check(&["--help"]).status.code(), Some(0));
 }
 
-/// The pages that describe scenario files.
-const REFERENCE: [&str; 7] =
-    ["SCENARIOS.md", "STEPS.md", "FAULTS.md", "EXPECTATIONS.md", "LOADS.md", "HTTP.md", "SERVICE-CODE.md"];
-
-fn page(name: &str) -> String {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    std::fs::read_to_string(docs.join(name)).expect("the reference is there")
-}
-
-#[test]
-fn the_reference_names_every_key_word_behaviour_and_field() {
-    let others = ["CONDITIONS.md", "CONSISTENCY.md", "IMAGES.md", "LINEARIZABILITY.md", "PROGRAMS.md"];
-    let text = REFERENCE.map(page).concat() + &others.map(page).concat();
-    let variables = ["nodes", "names", "received", "steps", "downs", "faults", "loads"];
-    let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));
-    let mut words: BTreeSet<String> = fields.chain(scenario::behaviours()).map(str::to_owned).collect();
-    keys_and_words(&scenario::schema(), &mut words);
-    // Line by line, so that a backquote inside of code does not turn the rest of the page around.
-    let code = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
-    let named: BTreeSet<&str> =
-        code.flat_map(|code| code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '-')).collect();
-    let missing: Vec<_> = words.iter().filter(|word| !named.contains(word.as_str())).collect();
-    assert!(missing.is_empty(), "none of {REFERENCE:?} in docs names {missing:?}");
-}
-
-/// The keys of all tables in a schema, and the words that they take.
-fn keys_and_words(schema: &serde_json::Value, found: &mut BTreeSet<String>) {
-    found.extend(schema["properties"].as_object().into_iter().flatten().map(|(key, _)| key.clone()));
-    found.extend(
-        schema["enum"].as_array().into_iter().flatten().filter_map(|word| Some(word.as_str()?.to_owned())),
-    );
-    let inner: Vec<_> = match schema {
-        serde_json::Value::Object(object) => object.values().collect(),
-        serde_json::Value::Array(array) => array.iter().collect(),
-        _ => Vec::new(),
-    };
-    inner.into_iter().for_each(|schema| keys_and_words(schema, found));
-}
-
 #[test]
 fn the_examples_of_the_reference_are_right() {
-    let text = REFERENCE.map(page).concat();
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let page = |name: &str| std::fs::read_to_string(docs.join(name)).expect(name);
+    let text = ["SCENARIOS.md", "FAULTS.md", "CHECKS.md", "LOADS.md"].map(page).concat();
     let examples: Vec<&str> =
         text.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() > 3);

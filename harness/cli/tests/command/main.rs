@@ -52,6 +52,7 @@ mod program_faults;
 mod programs;
 mod project;
 mod prompt;
+mod reference;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod restarts;
 mod results;

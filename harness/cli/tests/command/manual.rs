@@ -10,7 +10,7 @@ use regatta_text::{seeds, units};
 use crate::folder::Folder;
 
 const README: &str = include_str!("../../../../README.md");
-const COMMANDS: &str = include_str!("../../../../docs/COMMANDS.md");
+const COMMANDS: &str = include_str!("../../../../docs/reference/COMMANDS.md");
 
 /// What stands between backticks.
 fn code(text: &str) -> impl Iterator<Item = &str> {
@@ -40,20 +40,32 @@ fn verbs(folder: &Folder) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_page_of_commands_lists_every_command_with_its_options() {
-    let folder = Folder::new();
-    let rows = table("## Commands\n");
-    let listed: BTreeSet<String> = rows.iter().flat_map(|row| code(row[0])).map(str::to_owned).collect();
-    assert_eq!(listed, verbs(&folder));
+fn the_exit_codes_are_those_of_the_help() {
+    let words = regatta_harness::internal::EXIT_CODES.split_whitespace();
+    let codes: BTreeSet<&str> = words.filter(|word| word.parse::<u8>().is_ok()).collect();
+    assert_eq!(table("## Exit codes\n").iter().map(|row| row[0]).collect::<BTreeSet<_>>(), codes);
+}
 
-    for row in rows.iter().filter(|row| row[0] != "`ui`" || cfg!(feature = "ui")) {
-        let help = folder.regatta([row[0].trim_matches('`'), "--help"]).text;
-        // Every command has the first three. Only a build with planted bugs has the last.
-        let others = ["--help", "--suite", "--profile", "--plant"];
-        let is_own = |word: &&str| word.starts_with("--") && !others.contains(word);
-        let options: BTreeSet<&str> = entries(&help).filter(is_own).collect();
-        assert_eq!(code(row[2]).collect::<BTreeSet<_>>(), options, "the options of {}", row[0]);
-    }
+#[test]
+fn the_environment_variables_are_those_of_the_code() {
+    let mut grep = Command::new("grep");
+    grep.args([
+        "-rhoE",
+        r#""REGATTA_[A-Z_]+""#,
+        "--include=*.rs",
+        "--exclude-dir=tests",
+        "--exclude-dir=target",
+    ]);
+    grep.args(["harness", "runtime/console", "runtime/ctl"]);
+    let found = grep.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../..")).output().expect("grep");
+    let found = String::from_utf8_lossy(&found.stdout);
+    let read: BTreeSet<_> = found.split('"').filter_map(|name| name.strip_prefix("REGATTA_")).collect();
+
+    // With these, Regatta talks to the programs that it starts, and to its own build.
+    let internal = "BASE_VIEW COMMAND INNER_WRAPPER LOCK NODE PROFILE RUSTC SIMULATION TRIAL".split(' ');
+    let rows = table("## Environment variables\n");
+    let listed = rows.iter().flat_map(|row| code(row[0])).filter_map(|name| name.strip_prefix("REGATTA_"));
+    assert_eq!(BTreeSet::from_iter(listed.chain(internal)), read);
 }
 
 #[test]
@@ -80,7 +92,11 @@ fn the_commands_of_the_readme_run() {
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     std::os::unix::fs::symlink(scenarios, folder.path().join("scenarios")).expect("a link");
 
-    let lines = README.lines().filter_map(|line| line.strip_prefix("$ regatta ")?.split('#').next());
+    let arguments = |line: &'static str| {
+        let rest = line.strip_prefix("$ regatta ").or(line.strip_prefix("cargo run -p regatta-cli -- "))?;
+        rest.split('#').next()
+    };
+    let lines = README.lines().filter_map(arguments);
     let codes: Vec<_> = lines.map(|line| folder.regatta(line.split_whitespace()).code).collect();
 
     // Scenarios that pass, a failure, and its replay.

@@ -7,7 +7,7 @@ use super::value::{Value, list, map, number, text};
 use super::variables;
 use crate::document::Figures;
 
-/// One observation of the cluster: a value for each variable of conditions, which `docs/CONDITIONS.md` describes.
+/// One observation of the cluster: a value for each variable in `docs/reference/VARIABLES.md`.
 #[derive(Debug, Clone)]
 pub struct Observation {
     variables: BTreeMap<&'static str, Value>,

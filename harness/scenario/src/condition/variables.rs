@@ -1,4 +1,4 @@
-//! The variables of conditions, with the shape of every field. A test compares them with `docs/CONDITIONS.md`.
+//! The variables of conditions, with the shape of every field. A test compares them with `docs/reference/VARIABLES.md`.
 //!
 //! A node's `view` lists the reachable members, followed by `; cut:` and any pairs of them that should be connected but
 //! are not. A node that is not running is a side of its own in `sides`. A side can believe in an owner that it has

@@ -75,10 +75,10 @@ impl Fields<'_> {
     /// The one of `choices` that the word under `key` names.
     pub(super) fn by_word<T: 'static>(&self, key: &'static str, choices: &'static [Choice<T>]) -> T {
         let names = choices.iter().map(|choice| choice.name);
-        let about = choices.iter().map(|choice| format!("`{}`: {}", choice.name, choice.about));
+        let about = choices.iter().map(|choice| format!("`{}` {}", choice.name, choice.about));
         let word = self
             .value(key, choices[0].name, &|| schema::words(names.clone()), |given| given.pick(names.clone()))
-            .about(&about.collect::<Vec<_>>().join("\n"));
+            .about(about.collect::<Vec<_>>().join("\n"));
         let chosen = word.value;
         word.required();
         if let Some(index) = chosen {
@@ -125,7 +125,8 @@ impl Fields<'_> {
         let (_, mut description) = describe(|fields| choice.read(fields));
         self.description.borrow_mut().definitions.append(&mut description.definitions);
         let required = description.keys.iter().filter(|key| key.required).map(|key| key.name);
-        let rule = json!({ "required": required.chain([choice.name]).collect::<BTreeSet<_>>() });
+        let required: BTreeSet<_> = required.chain([choice.name]).collect();
+        let rule = json!({ "title": choice.name, "required": required });
         for key in description.keys {
             self.ask(key.name, key.example, &|| key.schema.clone());
         }

@@ -21,32 +21,55 @@ use crate::model::{Connect, Mailbox, Node, NodeLimits, PROGRAM_BEHAVIOUR, Proces
 const LEASES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_mins(10);
 
 const CREDENTIALS: &[Choice<Trust>] = &[
-    Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
-        Trust::Issued {
+    Choice::keys(
+        "ca",
+        "The authority that issues the certificate. The harness creates it for the run. Only such a \
+         certificate can be rotated, revoked or made to expire.",
+        |f, key| Trust::Issued {
             ca: f.text(key, "main").required(),
-            valid_for: f.duration("valid_for").optional(),
-            claims: f.text("claims", "n1").optional(),
-        }
-    }),
-    Choice::keys("shared", "One self-signed key for every node with this text.", |f, key| {
-        Trust::Shared(f.text(key, "key").required())
-    }),
+            valid_for: f
+                .duration("valid_for")
+                .about(
+                    "With `ca`, how long the certificate is valid. By default, it has the runtime's usual \
+                     lifetime.",
+                )
+                .optional(),
+            claims: f
+                .text("claims", "n1")
+                .about("With `ca`, a name that the node announces instead of the name in its certificate.")
+                .optional(),
+        },
+    ),
+    Choice::keys(
+        "shared",
+        "The name of a self-signed key, which all nodes with the same value share.",
+        |f, key| Trust::Shared(f.text(key, "key").required()),
+    ),
 ];
 
 /// The entries of `[trust]`, and `member`, which is always there.
 pub(super) fn trust(f: &Fields<'_>) -> BTreeMap<String, Trust> {
     let member = Trust::Issued { ca: "main".into(), valid_for: None, claims: None };
     let mut all = BTreeMap::from([("member".to_owned(), member)]);
-    all.extend(
-        f.entries("trust", "How nodes prove who they are.", |f| f.one_of("credential", CREDENTIALS).1),
-    );
+    all.extend(f.entries(
+        "trust",
+        "The credentials with which nodes prove who they are, by their names. The entry `member = { ca = \
+         \"main\" }` is built in.",
+        |f| f.one_of("credential", CREDENTIALS).1,
+    ));
     all
 }
 
 /// The nodes of a `[[node]]` table.
 pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
-    let name = f.text("name", "n");
-    let count = f.integer("count", 1..=GROUP_NODES_MAX).optional();
+    let name = f.text("name", "n").about(
+        "The name of the node or the group. It has lower-case letters, digits and `-`, with a letter or a \
+         digit at both ends.",
+    );
+    let count = f
+        .integer("count", 1..=GROUP_NODES_MAX)
+        .about("Makes a group of this many nodes. Their names end in 1, 2 and so on.")
+        .optional();
     let count_max =
         f.table("vary", count_range).about("The sizes that `explore` gives to the group.").optional();
     if count.is_none() && count_max.is_some() {
@@ -63,33 +86,77 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         name: String::new(),
         group: name.required(),
         aliases: aliases(f),
-        trust: f.trust("trust").or("member".to_owned()),
+        trust: f
+            .trust("trust")
+            .about("The entry of `[trust]` that the node uses. The default is `\"member\"`.")
+            .or("member".to_owned()),
         acl: acl(f),
-        start: f.word("start").or_default(),
+        start: f
+            .word("start")
+            .about("Whether the node starts before the first step, or waits for a `start` step.")
+            .or_default(),
         build: f
             .word("build")
-            .about("The build that it starts on; `--previous` names the previous one.")
+            .about("The build that the node starts on. `--previous` names the previous build.")
             .or_default(),
         cluster: f
             .flag("cluster")
-            .about("`false` for a machine whose service has only sockets of its own; the default if it runs a command.")
-            .or(!has_programs),
+            .about(
+                "Whether the node belongs to a Regatta cluster. If not, it is only a machine for a program \
+                 or for a service with its own sockets. By default, it belongs to the cluster unless it \
+                 runs a program.",
+            )
+            .optional()
+            .unwrap_or(!has_programs),
         threads: f
             .flag("threads")
             .about("Whether the threads and runtimes of its service are simulated in `sim`.")
             .or(false),
-        connect: f.nodes_or("connect", "nodes", &words, Connect::To).or(Connect::First),
-        pin: f.flag("pin").or(false),
-        spin: f.duration("spin").optional(),
-        connect_all: f.flag("connect_all").or(true),
-        hidden: f.flag("hidden").or(false),
-        tcp: f.word("tcp").about("Whether it uses TCP: after UDP has got no answer, or first.").or_default(),
-        expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
+        connect: f
+            .nodes_or("connect", "nodes", &words, Connect::To)
+            .about(
+                "The nodes that it dials when it starts, or `\"none\"`. With the default, `\"first\"`, it \
+                 dials the nodes that started before it, until one accepts.",
+            )
+            .or(Connect::First),
+        pin: f
+            .flag("pin")
+            .about("Whether the threads of the node stay on one core. It has no effect in `sim`.")
+            .or(false),
+        spin: f
+            .duration("spin")
+            .about(
+                "How long the node spins before it sleeps. By default, one worker spins for 100 µs, and \
+                 several workers spin only while that makes traffic faster. It has no effect in `sim`.",
+            )
+            .optional(),
+        connect_all: f
+            .flag("connect_all")
+            .about("Whether the node connects to every member that it learns of.")
+            .or(true),
+        hidden: f.flag("hidden").about("Whether the node is left out of gossip.").or(false),
+        tcp: f
+            .word("tcp")
+            .about(
+                "Whether the node also uses TCP: with `fallback` when UDP gets no answer, and with `prefer` \
+                 first.",
+            )
+            .or_default(),
+        expect_nodes: f
+            .integer("expect_nodes", 1..=GROUP_NODES_MAX)
+            .about(
+                "The number of voting nodes. Confirmed names, unique processes and entities need this key \
+                 or a `roster`.",
+            )
+            .optional(),
         roster: f
             .flag("roster")
-            .about("Whether it meets the others in the roster that the suite sets.")
+            .about(
+                "Whether the node finds its peers in the roster that the suite passes to \
+                 `Behaviours::set_roster`.",
+            )
             .or(false),
-        limits: f.table("limits", limits).or_default(),
+        limits: f.table("limits", limits).about("Replaces some limits of the runtime.").or_default(),
     };
     if !node.cluster {
         node.connect = Connect::To(Vec::new());
@@ -121,8 +188,10 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
 }
 
 fn aliases(f: &Fields<'_>) -> Vec<String> {
-    let aliases =
-        f.texts("aliases", "api").about("Further host names, under which programs find it.").or_default();
+    let aliases = f
+        .texts("aliases", "api")
+        .about("Further host names, under which programs find the node, or all nodes of its group.")
+        .or_default();
     let is_in_name = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
     if let Some(alias) = aliases.iter().find(|alias| alias.is_empty() || !alias.chars().all(is_in_name)) {
         f.report("aliases", format!("`{alias}` is no host name"), "use letters, digits, `-`, `_` and `.`");
@@ -132,7 +201,10 @@ fn aliases(f: &Fields<'_>) -> Vec<String> {
 
 /// Checks the range of a group's size, and returns its upper end.
 fn count_range(f: &Fields<'_>) -> u64 {
-    let ends = f.integers("count", 1..=GROUP_NODES_MAX).required();
+    let ends = f
+        .integers("count", 1..=GROUP_NODES_MAX)
+        .about("The lowest and the highest size, as in `[3, 5]`.")
+        .required();
     match ends[..] {
         [low, high] if low <= high => return high,
         _ if f.is_right() => {
@@ -148,18 +220,28 @@ fn count_range(f: &Fields<'_>) -> u64 {
 }
 
 fn limits(f: &Fields<'_>) -> NodeLimits {
-    let bytes = |key| f.integer(key, NODE_LIMIT_BYTES).optional();
+    let bytes = |key, about: &str| f.integer(key, NODE_LIMIT_BYTES).about(about).optional();
     let lease = f
         .duration("lease")
-        .about("How long a confirmed name is valid without renewal; the same on all nodes.")
+        .about(
+            "How long a confirmed name is valid without renewal, from 100ms to 10m, and 3s by default. Give \
+             all nodes the same. They need that long until they vote and are ready.",
+        )
         .optional();
     if lease.is_some_and(|lease| !LEASES.contains(&lease)) {
         f.report("lease", "`lease` must be from 100ms to 10m", "without the key, it is 3s");
     }
     NodeLimits {
-        message_bytes_max: bytes("message_bytes_max"),
-        queue_bytes_high: bytes("queue_bytes_high"),
-        stream_window_bytes: bytes("stream_window_bytes"),
+        message_bytes_max: bytes("message_bytes_max", "The largest body of a message."),
+        queue_bytes_high: bytes(
+            "queue_bytes_high",
+            "The size of a send queue at which senders wait. They continue at a quarter of it.",
+        ),
+        stream_window_bytes: bytes(
+            "stream_window_bytes",
+            "The receive window of a stream. The windows of a connection are eight times as large, and grow \
+             only with the default of 1 MiB.",
+        ),
         lease,
     }
 }
@@ -196,21 +278,50 @@ fn check_name(f: &Fields<'_>, name: &str, count: Option<u64>) {
 }
 
 fn mailbox(f: &Fields<'_>) -> Mailbox {
-    let messages = f.integer("messages", 1..=MAILBOX_MESSAGES_MAX).required();
-    Mailbox { messages, overflow: f.word("overflow").or_default() }
+    let messages = f
+        .integer("messages", 1..=MAILBOX_MESSAGES_MAX)
+        .about("How many messages the mailbox holds.")
+        .required();
+    Mailbox {
+        messages,
+        overflow: f
+            .word("overflow")
+            .about("What happens when a message finds the mailbox full.")
+            .or_default(),
+    }
 }
 
 /// The processes of a `[[process]]` table.
 pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
-    let on = f.groups("on").not_empty().required();
+    let on = f
+        .groups("on")
+        .about(
+            "Where the process runs. With a group or several nodes, each node gets a process with the label \
+             `label@node`.",
+        )
+        .not_empty()
+        .required();
     let is_program = is_program(f);
     let behaviour = behaviour(f);
-    let label = f.text("label", "receiver").optional();
-    let name = f.name("name", "echo").optional();
-    let global = f.name("global", "svc/echo").optional();
-    let group = f.text("group", "workers").optional();
-    let mailbox = f.table("mailbox", mailbox).optional();
-    let count = f.integer("count", 1..=PROCESS_COUNT_MAX).optional();
+    let label = f
+        .text("label", "receiver")
+        .about(
+            "What steps, conditions and reports call the process. It must differ from all other labels and \
+             nodes. The default is its `global`, its `name`, its `behaviour` or the name of its program. If \
+             a node has the name of that program, the label is as in `redis@redis`.",
+        )
+        .optional();
+    let name = f.name("name", "echo").about("Its local name on its node.").optional();
+    let global = f.name("global", "svc/echo").about("Its global name in the cluster.").optional();
+    let group = f.text("group", "workers").about("The process group that it joins.").optional();
+    let mailbox = f
+        .table("mailbox", mailbox)
+        .about("The capacity of its mailbox, in place of the runtime's default.")
+        .optional();
+    let count = f
+        .integer("count", 1..=PROCESS_COUNT_MAX)
+        .about("Starts this many processes. Their labels and names end in 1, 2 and so on.")
+        .optional();
     let args = f.args(&behaviour);
     f.ranges("vary", &behaviour);
     let program = (is_program || f.describing).then(|| Arc::new(program(f, args.as_ref())));
@@ -247,7 +358,9 @@ fn behaviour(f: &Fields<'_>) -> String {
         return PROGRAM_BEHAVIOUR.to_owned();
     }
 
-    let behaviour = f.behaviour("behaviour");
+    let behaviour = f
+        .behaviour("behaviour")
+        .about("What the process does: a built-in behaviour, or one that the suite registers.");
     if f.describing {
         let program = json!({ "anyOf": [{ "required": ["command"] }, { "required": ["image"] }] });
         let either = json!({ "oneOf": [{ "required": ["behaviour"] }, program] });

@@ -36,9 +36,11 @@ pub(super) fn strike(f: &Fields<'_>, key: &'static str) -> FaultKind {
     });
     let name = name.required();
     let on =
-        f.target("on").about("The nodes that run the command, if not those of its definition.").optional();
-    let seed =
-        f.integer("seed", 0..=PROGRAM_SEEDS - 1).about("The value of `{{seed}}` in the command.").optional();
+        f.target("on").about("For `command`, the nodes, in place of those of its definition.").optional();
+    let seed = f
+        .integer("seed", 0..=PROGRAM_SEEDS - 1)
+        .about("For `command`, the value of `{{seed}}`. By default, each strike has another.")
+        .optional();
 
     let Some(index) = all.iter().position(|fault| fault.name == name) else {
         // The mistake has been reported, so this is never run.
@@ -103,14 +105,23 @@ fn definition(f: &Fields<'_>) -> CommandFault {
     CommandFault {
         name: String::new(),
         on: f.target("on").about("The nodes that it strikes.").required(),
-        command: commands.command(f).about("What runs on each of them when the fault begins.").required(),
+        command: commands
+            .command(f)
+            .about("What runs on each node of `on`, in turn, when the fault begins.")
+            .required(),
         undo: commands
             .under(f, "undo")
-            .about("What runs there when the fault ends, until it succeeds.")
+            .about(
+                "What runs on those nodes when the fault ends. It is repeated if it fails, so it must be \
+                 safe to repeat.",
+            )
             .optional(),
         is_down: f
             .flag("down")
-            .about("Whether the nodes are down from before `command` until after `undo`.")
+            .about(
+                "Whether the nodes are down from before `command` until after `undo`. They cannot be \
+                 members of a Regatta cluster.",
+            )
             .or(false),
         within: f.time("within").about("How long one attempt of a command may take.").or(STEP_WITHIN_DEFAULT),
     }

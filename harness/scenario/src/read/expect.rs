@@ -2,7 +2,7 @@
 
 use super::choice::Choice;
 use super::fields::Fields;
-use super::program::expected_command;
+use super::program::{EXPECTED_WITHIN, expected_command};
 use super::schema;
 use crate::model::{
     BuiltInModel, Expectation, IsolationLevel, JEPSEN, NO_PANIC, PrintedModel, Rule, Snapshot, Tolerance,
@@ -23,25 +23,46 @@ const CHECKERS: [&str; 9] = [
 
 /// When a condition must hold.
 const RULES: &[Choice<Rule>] = &[
-    Choice::keys("always", "In every observation.", |f, key| Rule::Always(f.condition(key).required())),
-    Choice::keys("never", "In no observation.", |f, key| Rule::Never(f.condition(key).required())),
-    Choice::keys("eventually", "From some observation on.", |f, key| Rule::Eventually {
-        condition: f.condition(key).required(),
-        within: f.duration("within").optional(),
+    Choice::keys("always", "The condition holds in every observation.", |f, key| {
+        Rule::Always(f.condition(key).required())
     }),
-    Choice::keys("sometimes", "In at least one observation.", |f, key| {
+    Choice::keys("never", "The condition holds in no observation.", |f, key| {
+        Rule::Never(f.condition(key).required())
+    }),
+    Choice::keys("eventually", "The condition holds from some observation on, until the end.", |f, key| {
+        Rule::Eventually {
+            condition: f.condition(key).required(),
+            within: f
+                .duration("within")
+                .about(format_args!(
+                    "For `eventually`, how soon after `since` the condition must begin to hold for good. \
+                     For `run`, how long the command may take, which is {EXPECTED_WITHIN:?} by default."
+                ))
+                .optional(),
+        }
+    }),
+    Choice::keys("sometimes", "The condition holds in at least one observation.", |f, key| {
         Rule::Sometimes(f.condition(key).required())
     }),
-    Choice::keys("finally", "At the end, or after a point.", |f, key| Rule::Finally {
-        condition: f.condition(key).required(),
-        after: f.point("after").optional(),
-    }),
-    Choice::keys("history", "A checker that accepts the recorded history.", |f, key| {
-        let known = CHECKERS.into_iter().chain(f.context.vocabulary.checkers.iter().map(String::as_str));
-        let checker = f.value(key, "order", &schema::text, |given| given.known("checker", known));
-        Rule::History(checker.required())
-    }),
-    Choice::keys("run", "A command that succeeds after the calm phase.", expected_command),
+    Choice::keys(
+        "finally",
+        "The condition holds at the end of the run, or at the point `after`.",
+        |f, key| Rule::Finally {
+            condition: f.condition(key).required(),
+            after: f.point("after").about("For `finally`, when the condition is evaluated.").optional(),
+        },
+    ),
+    Choice::keys(
+        "history",
+        "This checker accepts the recorded history of the run. It is built in, or the suite registers it.",
+        |f, key| {
+            let known = CHECKERS.into_iter().chain(f.context.vocabulary.checkers.iter().map(String::as_str));
+            let schema = &|| schema::open_words(CHECKERS.into_iter());
+            let checker = f.value(key, "order", schema, |given| given.known("checker", known));
+            Rule::History(checker.required())
+        },
+    ),
+    Choice::keys("run", "This command succeeds after the calm phase.", expected_command),
 ];
 
 /// Reads an `[[expect]]` table.
@@ -71,18 +92,36 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
     }
 
     Expectation {
-        id: f.text("id", "converges").required(),
+        id: f.text("id", "converges").about("Its name in reports, and as a point.").required(),
         line: Some(f.line()),
-        since: f.point("since").optional(),
-        until: f.point("until").optional(),
-        despite: f.words("despite").about("The added faults under which `explore` judges it.").optional(),
+        since: f
+            .point("since")
+            .about("When a rule over time begins to apply. By default, that is the start of the first step.")
+            .optional(),
+        until: f
+            .point("until")
+            .about("When a rule over time stops applying. By default, that is the end of the run.")
+            .optional(),
+        despite: f
+            .words("despite")
+            .about(
+                "`explore` judges the expectation only in runs whose added faults are all among these. With \
+                 `[]`, it does so only without added faults.",
+            )
+            .optional(),
         answered: f
             .share("answered")
-            .about("The least share of the clients' operations with an answer.")
+            .about(
+                "For a checker of clients, the least share of operations that must get an answer, also \
+                 under the file's faults. `\"0%\"` turns off all checks that clients get answers.",
+            )
             .optional(),
         except: f
             .texts("except", "out of paper")
-            .about("How the messages of intended panics begin.")
+            .about(
+                "For `no-panic`, how the messages of intended panics begin. Any number in such a text \
+                 matches any other number.",
+            )
             .or_default(),
         printed: printed_model(f, &rule),
         tolerate: f.tolerances(&[Tolerance::MissingEvidence]),
@@ -96,20 +135,44 @@ fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
     use BuiltInModel::{Bank, Counter, KeyValue, ListAppend, Lock, Queue, Register, Set};
 
     let printed = PrintedModel {
-        model: f.word("model").about("What the operations that programs print act on.").optional(),
-        initial: f.json("initial", "0").about("What a register or a counter holds at first.").or_default(),
-        independent: f.flag("independent").about("Each value is a pair of a key and a value.").or_default(),
-        isolation: f.word("isolation").about("The isolation that transactions must have.").optional(),
+        model: f
+            .word("model")
+            .about(
+                "For `jepsen`, what the operations act on. By default, that follows from the other keys or \
+                 from the operations.",
+            )
+            .optional(),
+        initial: f
+            .json("initial", "0")
+            .about(
+                "For `jepsen`, what a register or a counter holds at first. By default, a register is empty \
+                 and a counter is 0.",
+            )
+            .or_default(),
+        independent: f
+            .flag("independent")
+            .about("For `jepsen`, whether each value is a pair of a key and a value.")
+            .or_default(),
+        isolation: f
+            .word("isolation")
+            .about(
+                "For `jepsen`, the isolation that transactions must have. The default is \
+                 `strict-serializable`, or `serializable` with `stale_reads`.",
+            )
+            .optional(),
         stale_reads: f
             .flag("stale_reads")
-            .about("Transactions may read from a replica that lags.")
+            .about("For `jepsen`, whether transactions may read from a replica that lags.")
             .or_default(),
         total: f
             .integer("total", 0..=i64::MAX as u64)
-            .about("The sum of a bank's balances.")
+            .about("For `jepsen`, the sum of a bank's balances. By default, the first read decides it.")
             .map(|total| total as i64)
             .optional(),
-        overdraft: f.flag("overdraft").about("A bank's balances may be negative.").or_default(),
+        overdraft: f
+            .flag("overdraft")
+            .about("For `jepsen`, whether a bank's balances may be negative.")
+            .or_default(),
     };
 
     if printed.stale_reads && printed.isolation == Some(IsolationLevel::StrictSerializable) {
@@ -144,8 +207,14 @@ fn printed_model(f: &Fields<'_>, rule: &Rule) -> PrintedModel {
 /// Reads a `[[snapshot]]` table.
 pub(super) fn snapshot(f: &Fields<'_>) -> Snapshot {
     Snapshot {
-        id: f.text("id", "registry").required(),
-        after: f.point("after").required(),
-        view: f.word("view").required(),
+        id: f.text("id", "registry").about("The name of the snapshot.").required(),
+        after: f.point("after").about("When the snapshot is taken.").required(),
+        view: f
+            .word("view")
+            .about(
+                "What it shows of each node: the global names with their owners, the members, or the labels \
+                 and local names of the processes.",
+            )
+            .required(),
     }
 }

@@ -16,96 +16,151 @@ use crate::model::{
 
 /// The faults. To add one, add it here and to [`FaultKind`].
 pub(super) const FAULTS: &[Choice<FaultKind>] = &[
-    Choice::keys("partition", "Drops packets between different sides.", partition),
+    Choice::keys(
+        "partition",
+        "Drops packets between the sides, as in `[[\"n1\"], [\"rest\"]]`, where `rest` is all other nodes. \
+         A node on no side reaches all nodes. With `one`, `minority`, `majority` or a table, the seed \
+         chooses a side.",
+        partition,
+    ),
     Choice::keys("isolate", "Drops all packets to and from nodes.", |f, key| {
         FaultKind::Isolate(f.target(key).required())
     }),
-    Choice::keys("loss", "Drops packets, with this chance.", |f, key| {
+    Choice::keys("loss", "Drops this share of the packets.", |f, key| {
         packets(Effect::Loss(f.share(key).required()))
     }),
     Choice::keys("burst-loss", "Drops this share of packets, in bursts.", |f, key| {
-        let burst =
-            f.integer("burst", 1..=FAULT_NUMBER_MAX).about("The mean length of a burst, in packets.").or(8);
+        let burst = f
+            .integer("burst", 1..=FAULT_NUMBER_MAX)
+            .about("For `burst-loss`, the mean number of packets in a burst.")
+            .or(8);
         packets(Effect::Burst { share: f.share(key).required(), mean: burst as f64 })
     }),
-    Choice::keys("latency", "Delays packets.", |f, key| packets(Effect::Latency(f.duration(key).required()))),
+    Choice::keys("latency", "Delays every packet.", |f, key| {
+        packets(Effect::Latency(f.duration(key).required()))
+    }),
     Choice::keys("jitter", "Delays packets by a random time up to this.", |f, key| {
         packets(Effect::Jitter(f.duration(key).required()))
     }),
-    Choice::keys("reorder", "Lets later packets overtake, with this chance.", |f, key| {
-        packets(Effect::Reorder(f.share(key).required()))
-    }),
-    Choice::keys("duplicate", "Delivers packets twice, with this chance.", |f, key| {
+    Choice::keys(
+        "reorder",
+        "Delays this share of the packets, so that later ones overtake them.",
+        |f, key| packets(Effect::Reorder(f.share(key).required())),
+    ),
+    Choice::keys("duplicate", "Delivers this share of the packets twice.", |f, key| {
         packets(Effect::Duplicate(f.share(key).required()))
     }),
-    Choice::keys("corrupt", "Flips a bit of packets, with this chance.", |f, key| {
+    Choice::keys("corrupt", "Flips a bit in this share of the packets.", |f, key| {
         packets(Effect::Corrupt(f.share(key).required()))
     }),
-    Choice::keys("bandwidth", "Limits the bits a second.", |f, key| {
-        packets(Effect::Bandwidth(f.bit_rate(key).required()))
-    }),
-    Choice::keys("mtu", "Drops packets with a larger body, in bytes.", |f, key| {
+    Choice::keys(
+        "bandwidth",
+        "Limits the rate from each node to each other node, and drops packets that would wait over 200 ms. \
+         Of several limits on one path, the lowest decides.",
+        |f, key| packets(Effect::Bandwidth(f.bit_rate(key).required())),
+    ),
+    Choice::keys("mtu", "Drops packets whose body has more bytes than this.", |f, key| {
         packets(Effect::Mtu(f.integer(key, 1..=FAULT_NUMBER_MAX).required()))
     }),
-    Choice::keys("drop-nth", "Drops the n-th datagram of a kind.", |f, key| {
-        let kind = f.word("packet").or_default();
+    Choice::keys("drop-nth", "Drops the n-th datagram of the kind `packet`, in each direction.", |f, key| {
+        let kind = f
+            .word("packet")
+            .about(
+                "For `drop-nth`, the kind of datagram. `opening` is any part of a handshake, and `data` is \
+                 anything after it. The others are packets of QUIC. Except for `data`, each handshake \
+                 begins the count again.",
+            )
+            .or_default();
         packets(Effect::Nth { nth: f.integer(key, 1..=FAULT_NUMBER_MAX).required(), kind })
     }),
-    Choice::keys("rebind", "Gives nodes a new address, as a NAT does.", |f, key| {
+    Choice::keys("rebind", "Gives nodes new addresses for good, as a NAT does.", |f, key| {
         nodes(f, key, NodeFault::Rebind)
     }),
     Choice::keys("pause", "Suspends nodes.", |f, key| nodes(f, key, NodeFault::Pause)),
-    Choice::keys("crash", "Ends nodes at once.", |f, key| nodes(f, key, NodeFault::Crash)),
-    Choice::keys("stop", "Shuts nodes down gracefully, as a deployment does.", |f, key| {
+    Choice::keys(
+        "crash",
+        "Ends nodes without telling their peers. When the fault ends, they start again with their data \
+         folders.",
+        |f, key| nodes(f, key, NodeFault::Crash),
+    ),
+    Choice::keys("stop", "Shuts nodes down gracefully. They start again when the fault ends.", |f, key| {
         nodes(f, key, NodeFault::Stop)
     }),
     Choice::keys(
         "kill-process",
-        "Kills one process of the programs of nodes, as a lack of memory does.",
+        "Kills one process of the programs of nodes, as a lack of memory does. The fault is over at once.",
         |f, key| {
             f.ignores("hold", "the fault happens once");
             nodes(f, key, NodeFault::KillProcess)
         },
     ),
-    Choice::keys("power-cut", "Ends nodes at once; their real files lose what was not synced.", |f, key| {
-        nodes(f, key, NodeFault::PowerCut)
-    }),
-    Choice::keys("disk-full", "Refuses writes that need more room on the disks of nodes.", |f, key| {
-        nodes(f, key, NodeFault::DiskFull { restarts: restarts(f) })
-    }),
-    Choice::keys("sync-error", "Lets the syncs of nodes fail.", |f, key| {
+    Choice::keys(
+        "power-cut",
+        "Crashes nodes in `sim`. Their real files lose what was not synced.",
+        |f, key| nodes(f, key, NodeFault::PowerCut),
+    ),
+    Choice::keys(
+        "disk-full",
+        "Refuses writes that need more room on the disks of nodes in `sim`.",
+        |f, key| nodes(f, key, NodeFault::DiskFull { restarts: restarts(f) }),
+    ),
+    Choice::keys("sync-error", "Lets the syncs of nodes fail in `sim`.", |f, key| {
         nodes(f, key, NodeFault::SyncError { restarts: restarts(f) })
     }),
     Choice::keys("cpu-hog", "Keeps every worker of nodes busy.", |f, key| nodes(f, key, NodeFault::CpuHog)),
-    Choice::keys("clock", "Changes the wall clocks of nodes.", |f, key| {
-        if !f.has("offset") && !f.has("drift") {
-            f.report(key, "`clock` needs `offset` or `drift`", "for example `offset = \"-10s\"`");
-        }
-        let (offset_ms, drift) = (f.offset_ms("offset").or(0), f.fraction("drift", -1.0..=1.0).or(0.0));
-        nodes(f, key, NodeFault::Clock { offset_ms, drift })
-    }),
-    Choice::keys("expire", "Expires the certificates of nodes.", |f, key| nodes(f, key, NodeFault::Expire)),
-    Choice::keys("revoke", "Revokes the certificates of nodes.", |f, key| nodes(f, key, NodeFault::Revoke)),
+    Choice::keys(
+        "clock",
+        "Changes the wall clocks of nodes. It needs `offset`, `drift` or both.",
+        |f, key| {
+            if !f.has("offset") && !f.has("drift") {
+                f.report(key, "`clock` needs `offset` or `drift`", "for example `offset = \"-10s\"`");
+            }
+            let offset_ms = f.offset_ms("offset").about("For `clock`, how far the clock is ahead.").or(0);
+            let drift = f
+                .fraction("drift", -1.0..=1.0)
+                .about("For `clock`, its gain: 0.01 is 10 ms a second.")
+                .or(0.0);
+            nodes(f, key, NodeFault::Clock { offset_ms, drift })
+        },
+    ),
+    Choice::keys(
+        "expire",
+        "Lets the certificates of nodes expire within 3 s. They get new ones when the fault ends. Give it a \
+         `hold` of at least 5 s.",
+        |f, key| nodes(f, key, NodeFault::Expire),
+    ),
+    Choice::keys(
+        "revoke",
+        "Revokes the certificates of nodes. They get new ones when the fault ends.",
+        |f, key| nodes(f, key, NodeFault::Revoke),
+    ),
     Choice::keys("hostile", "Makes nodes send frames with random content.", |f, key| {
         nodes(f, key, NodeFault::Hostile)
     }),
     Choice::keys(
         "disconnect",
-        "Takes containers off the network; they return with another address.",
+        "Takes containers off the network in `docker`. They return with new addresses.",
         |f, key| nodes(f, key, NodeFault::Disconnect),
     ),
-    Choice::keys("cpu-limit", "Limits the processor time of containers.", |f, key| {
-        let share =
-            f.fraction("cpu", 0.01..=1.0).about("The share of one processor that each gets.").required();
+    Choice::keys("cpu-limit", "Limits containers in `docker` to the processor time `cpu`.", |f, key| {
+        let share = f
+            .fraction("cpu", 0.01..=1.0)
+            .about("For `cpu-limit`, the share of one processor that each container gets.")
+            .required();
         nodes(f, key, NodeFault::CpuLimit { share })
     }),
-    Choice::keys("memory-limit", "Limits the memory of containers.", |f, key| {
-        let bytes = f.memory("memory").about("How much each may use.").required();
+    Choice::keys("memory-limit", "Limits containers in `docker` to `memory`, without swap.", |f, key| {
+        let bytes = f
+            .memory("memory")
+            .about("For `memory-limit`, what each container may use. It is at least 6MiB.")
+            .required();
         nodes(f, key, NodeFault::MemoryLimit { bytes })
     }),
-    Choice::keys("out-of-memory", "Lets the kernel kill nodes for the memory that they use.", |f, key| {
-        nodes(f, key, NodeFault::OutOfMemory)
-    }),
+    Choice::keys(
+        "out-of-memory",
+        "Makes nodes in `docker` allocate until the kernel kills them. They start again when the fault ends.",
+        |f, key| nodes(f, key, NodeFault::OutOfMemory),
+    ),
     Choice::keys("command", "Starts the entry of `[command_faults]` with this name.", command_fault::strike),
 ];
 
@@ -123,16 +178,28 @@ fn nodes(f: &Fields<'_>, key: &'static str, fault: NodeFault) -> FaultKind {
 
 fn restarts(f: &Fields<'_>) -> bool {
     f.flag("restart")
-        .about("Whether a node that has got an error is restarted when the fault ends.")
+        .about(
+            "For `disk-full` and `sync-error`, whether a node that has got an error restarts when the fault \
+             ends.",
+        )
         .or(false)
 }
 
 /// Reads a table with one fault.
 pub(super) fn fault(f: &Fields<'_>) -> Fault {
-    let id = f.text("id", "cut").optional().or_else(|| f.table.text("command").map(str::to_owned));
-    let hold = f.duration("hold").about("When it ends by itself.").optional();
+    let id = f
+        .text("id", "cut")
+        .about("Its name in `heal` and in conditions. For `command`, the default is that name.");
+    let id = id.optional().or_else(|| f.table.text("command").map(str::to_owned));
+    let hold = f
+        .duration("hold")
+        .about("How long the fault lasts. By default, it lasts until it is healed or its nemesis ends.")
+        .optional();
     let (name, mut kind) = f.one_of("fault kind", FAULTS);
-    let path = Path { from: f.nodes("from").optional(), to: f.nodes("to").optional() };
+    let path = Path {
+        from: f.nodes("from").about("Limits a fault of packets to those that these nodes send.").optional(),
+        to: f.nodes("to").about("Limits a fault of packets to those that these nodes receive.").optional(),
+    };
     if let FaultKind::Packets(_, of) = &mut kind {
         *of = path;
     } else if path != Path::default() {
@@ -145,20 +212,30 @@ pub(super) fn fault(f: &Fields<'_>) -> Fault {
 }
 
 fn write_aim(f: &Fields<'_>) -> Option<WriteAim> {
-    let skip = f.integer("skip_writes", 0..=FAULT_NUMBER_MAX).about("How many such writes pass first.").or(0);
+    let skip = f
+        .integer("skip_writes", 0..=FAULT_NUMBER_MAX)
+        .about("How many matching writes pass before the fault begins.")
+        .or(0);
     let if_grown = f
         .flag("if_grown")
         .about("Whether only the sync of a real file that has grown since its last sync counts.")
         .or(false);
-    let read = |key, moment, about| {
+    let read = |key, moment, about: &str| {
         let file = f.text(key, "*").about(about).optional()?;
         f.needs("key", key);
         Some(WriteAim { file: Some(file).filter(|file| file != "*"), moment, skip, if_grown })
     };
-    let during =
-        read("during_write", WriteMoment::During, "Waits until a node writes this file, or any for `*`.");
-    let after =
-        read("after_write", WriteMoment::After, "Waits until a node has written this file, or any for `*`.");
+    let during = read(
+        "during_write",
+        WriteMoment::During,
+        "In `sim`, begins the fault while a write to this path in a data folder is not yet durable. `*` \
+         stands for any text, and the path of a folder ends with `/`.",
+    );
+    let after = read(
+        "after_write",
+        WriteMoment::After,
+        "Like `during_write`, but begins the fault when the write has returned.",
+    );
     if during.is_some() && after.is_some() {
         f.report(
             "after_write",
@@ -181,7 +258,17 @@ impl Placeholder for Sides {
 }
 
 fn partition(f: &Fields<'_>, key: &'static str) -> FaultKind {
-    let shape = f.word("shape").or_default();
+    let shape = f
+        .word("shape")
+        .about(
+            "For `partition`, the directions that are cut.\n\
+             `symmetric`: no side reaches another.\n\
+             `one-way`: the first side cannot send, but still receives.\n\
+             `bridge`: only the last side is in touch with the others.\n\
+             `ring`: each side reaches its two neighbours. With `partition = \"all\"`, every node is a \
+             side.\n",
+        )
+        .or_default();
     let side = json!({ "type": "array", "minItems": 1, "items": schema::text() });
     let named = json!({ "type": "array", "minItems": 2, "items": side });
     let schema = &|| json!({ "anyOf": [schema::text(), named, schema::reference("choice-in-group")] });
@@ -245,13 +332,19 @@ fn named_sides(given: Given<'_>) -> Option<Sides> {
 
 /// When a nemesis strikes.
 const SCHEDULES: &[Choice<Strikes>] = &[
-    Choice::keys("every", "At random, with this mean time between two strikes.", |f, key| {
-        let read = |f: &Fields<'_>| (f.time("mean").required(), f.word("distribution").or_default());
+    Choice::keys("every", "Strikes at random times, each time with one of `faults`.", |f, key| {
+        let read = |f: &Fields<'_>| {
+            let mean = f.time("mean").about("The mean time between two strikes.").required();
+            (mean, f.word("distribution").about("How those times vary.").or_default())
+        };
         let (every, distribution) = f.table(key, read).or_default();
-        Strikes::Random { every, distribution, faults: f.each("faults", FAULT, fault).not_empty().required() }
+        let faults = f.each("faults", FAULT, fault).about("With `every`, the faults to pick from.");
+        Strikes::Random { every, distribution, faults: faults.not_empty().required() }
     }),
-    Choice::keys("strikes", "At given times after its beginning.", |f, key| {
-        let strike = |f: &Fields<'_>| (f.duration("at").required(), fault(f));
+    Choice::keys("strikes", "Strikes with these faults at given times.", |f, key| {
+        let strike = |f: &Fields<'_>| {
+            (f.duration("at").about("The time since the nemesis began.").required(), fault(f))
+        };
         let mut strikes = f.each(key, FAULT, strike).not_empty().required();
         strikes.sort_by_key(|(at, _)| *at);
         Strikes::Listed(strikes)
@@ -263,8 +356,11 @@ const FAULT: &str = "[{ pause = \"one\", hold = \"300ms\" }]";
 /// Reads a `[[nemesis]]` table.
 pub(super) fn nemesis(f: &Fields<'_>) -> Nemesis {
     Nemesis {
-        from: f.point("from").optional(),
-        until: f.point("until").optional(),
+        from: f.point("from").about("When it begins. By default, it begins with the first step.").optional(),
+        until: f
+            .point("until")
+            .about("When it ends. By default, it ends when the steps and loads are done.")
+            .optional(),
         strikes: f.one_of("schedule", SCHEDULES).1,
         line: f.line(),
         tolerate: f.tolerances(&[Tolerance::IdleFaults]),
@@ -273,15 +369,23 @@ pub(super) fn nemesis(f: &Fields<'_>) -> Nemesis {
 
 /// Reads `[network]`.
 pub(super) fn network(f: &Fields<'_>) -> NetworkShape {
-    let default = f.table("default", effects).or_default();
+    let default =
+        f.table("default", effects).about("What happens between all nodes, in both directions.").or_default();
     let path = |f: &Fields<'_>| {
-        let path = (f.node("from").required(), f.node("to").required(), effects(f));
+        let from = f.node("from").about("The node that sends.").required();
+        let path = (from, f.node("to").about("The node that receives.").required(), effects(f));
         if f.is_right() && path.0 == path.1 {
             f.warn("to", "this path has no effect: a node sends no packets to itself", "name another node");
         }
         path
     };
-    let paths = f.each("paths", "[{ from = \"n1\", to = \"n2\", latency = \"5ms\" }]", path).or_default();
+    let paths = f
+        .each("paths", "[{ from = \"n1\", to = \"n2\", latency = \"5ms\" }]", path)
+        .about(
+            "What happens in one direction between two nodes. A path inherits from `default` the keys that \
+             it does not set.",
+        )
+        .or_default();
     // What a path leaves out is as in the default.
     let over = |own: &[(&str, Effect)]| {
         let one =

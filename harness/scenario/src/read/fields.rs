@@ -8,6 +8,7 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use serde_json::{Map, Value as Json, json};
 
@@ -108,6 +109,8 @@ pub(super) struct Found<'f, T> {
     pub(super) key: &'static str,
     /// Nothing if the key is absent or its value is wrong.
     pub(super) value: Option<T>,
+    /// Writes a value as a file does, if it is a plain one. With this, the schema states the default.
+    write: Option<fn(&T) -> Json>,
 }
 
 /// What stands for a wrong value.
@@ -129,6 +132,14 @@ impl<'f, T> Found<'f, T> {
 
     /// The value, or `default` where the table has none.
     pub(super) fn or(self, default: T) -> T {
+        if let Some(write) = self.write.filter(|_| self.fields.describing) {
+            let default = write(&default);
+            self.fields.change_key(self.key, |key| {
+                let about = key.schema["description"].as_str().unwrap_or_default();
+                key.schema["description"] = format!("{about} The default is `{default}`.").into();
+                key.schema["default"] = default;
+            });
+        }
         self.value.unwrap_or(default)
     }
 
@@ -137,7 +148,7 @@ impl<'f, T> Found<'f, T> {
     where
         T: Default,
     {
-        self.value.unwrap_or_default()
+        self.or(T::default())
     }
 
     /// The value of a key that the table must have.
@@ -149,10 +160,15 @@ impl<'f, T> Found<'f, T> {
         self.value.unwrap_or_else(T::placeholder)
     }
 
-    /// Text for editors.
-    pub(super) fn about(self, about: &str) -> Self {
+    /// What the key means, for editors and for the manual. [`or`](Self::or) adds the default of a plain value.
+    pub(super) fn about(self, about: impl Display) -> Self {
         self.fields.describe_key(self.key, about);
         self
+    }
+
+    /// Says how a file writes such a value.
+    pub(super) fn written(self, write: fn(&T) -> Json) -> Self {
+        Self { write: Some(write), ..self }
     }
 
     /// Refuses an empty text or list.
@@ -177,7 +193,7 @@ impl<'f, T> Found<'f, T> {
     }
 
     pub(super) fn map<U>(self, change: impl FnOnce(T) -> U) -> Found<'f, U> {
-        Found { fields: self.fields, key: self.key, value: self.value.map(change) }
+        Found { fields: self.fields, key: self.key, value: self.value.map(change), write: None }
     }
 }
 
@@ -294,9 +310,9 @@ impl<'a> Fields<'a> {
     }
 
     /// Sets the text that editors show for a key.
-    pub(super) fn describe_key(&self, name: &str, about: &str) {
+    pub(super) fn describe_key(&self, name: &str, about: impl Display) {
         if self.describing {
-            self.change_key(name, |key| key.schema["description"] = about.into());
+            self.change_key(name, |key| key.schema["description"] = about.to_string().into());
         }
     }
 
@@ -320,7 +336,7 @@ impl<'a> Fields<'a> {
     ) -> Found<'_, T> {
         let entry = self.ask(key, example, schema);
         let given = |entry: &'a Entry| Given { context: self.context, key, example, node: &entry.node };
-        Found { fields: self, key, value: entry.and_then(|entry| read(given(entry))) }
+        Found { fields: self, key, value: entry.and_then(|entry| read(given(entry))), write: None }
     }
 
     /// Asks for a list; a value that is no list counts as a list of one.

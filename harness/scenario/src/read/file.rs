@@ -39,11 +39,15 @@ pub(super) struct Source {
 pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     // The version was checked before; the matrix was read, and its values put in.
     f.ask("format", "1", &|| json!({ "type": "integer", "minimum": 1, "maximum": FORMAT }));
-    f.describe_key("format", "The version of the format; 1 if absent.");
+    f.describe_key("format", "The version of the file format. The default is `1`.");
     let value = json!({ "type": ["integer", "number", "string", "boolean"] });
     let values = json!({ "type": "array", "minItems": 1, "items": value });
     f.ask("matrix", "", &|| json!({ "type": "object", "additionalProperties": values }));
-    f.describe_key("matrix", "One run for each combination of values.");
+    f.describe_key(
+        "matrix",
+        "The scenario runs once for each combination of these values. Elsewhere in the file, `${key}` \
+         stands for the current value of `key`.",
+    );
     let mut scenario = Scenario {
         name: name_text(source.file.file_stem().unwrap_or_default()),
         file: source.file,
@@ -52,40 +56,95 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
         cell_index: source.cell_index,
         about: f
             .text("about", "Two nodes exchange messages.")
-            .about("Why the scenario exists.")
+            .about("Why the scenario exists, and what it should show.")
             .not_empty()
             .required(),
         tags: f
             .texts("tags", "registry")
-            .about("For filters; `long` excludes it from ordinary runs.")
+            .about(
+                "Words for `--filter`. A scenario with the tag `heavy` or `long` runs only with `--long`, \
+                 but `long` still runs in `sim` if the file also lists a real-time world.",
+            )
             .or_default(),
-        seed: f.integer("seed", 0..=u64::MAX).about("Decides every random choice.").optional(),
-        timeout: f.time("timeout").about("When the run is given up.").or(TIMEOUT_DEFAULT),
+        seed: f
+            .integer("seed", 0..=u64::MAX)
+            .about("Decides the random choices of a run. The default is `1`, and `--seed` overrides it.")
+            .optional(),
+        timeout: f
+            .time("timeout")
+            .about(
+                "How long the start of the nodes, the steps and the loads may take in total. In `sim`, this \
+                 is virtual time, and also the real time for which a run may stand still.",
+            )
+            .or(TIMEOUT_DEFAULT),
         calm: f
             .time("calm")
-            .about("The longest time to recover in, without faults, after the last step.")
+            .about(
+                "The longest time in which the cluster may recover after the last step, when all faults \
+                 have ended. This calm phase does not count against `timeout`.",
+            )
             .optional(),
         settled_for: f
             .time("settled_for")
-            .about("How long the checks must hold for the calm phase to end, once the clients have answers.")
+            .about(
+                "How long the checks must hold for the calm phase to end, once the clients have answers. \
+                 The run waits at most 10 s for a silent client. Without this key, the checks must hold for \
+                 10 s.",
+            )
             .optional(),
-        tolerate: f.words("tolerate").about("What does not keep the run from passing.").or_default(),
-        worlds: f.words("worlds").about("Where it can run; the first is the default.").not_empty().or(vec![
-            if f.context.names.with_programs.is_empty() { World::Inproc } else { World::Namespace },
-        ]),
+        tolerate: f
+            .words("tolerate")
+            .about(
+                "The problems that do not keep the run from passing.\n\
+                 `idle-faults`: a fault reaches nothing.\n\
+                 `failed-steps`: a step or a load fails, or the `timeout` ends the steps.\n\
+                 `missing-evidence`: a check could not have failed. The two words above together imply \
+                 this.\n\
+                 `lost-requests`: a load loses requests while no fault is in force.\n\
+                 `wrong-answers`: a client that no expectation names gets wrong answers.\n\
+                 `refused-messages`: a node cannot read a request or a reply of the other build.",
+            )
+            .or_default(),
+        worlds: f
+            .words("worlds")
+            .about(
+                "The worlds in which the scenario can run. A run takes the first by default. Without this \
+                 key, that is `inproc`. A file with programs then takes `namespace`, or `sim` on request.",
+            )
+            .not_empty()
+            .or(vec![if f.context.names.with_programs.is_empty() {
+                World::Inproc
+            } else {
+                World::Namespace
+            }]),
         lists_worlds: f.has("worlds"),
         process_order: f
             .word("process_order")
-            .about("Which of a node's ready processes runs next in `sim`.")
+            .about(
+                "Whether the ready processes of a node run in the order of their waking in `sim`, or in an \
+                 order that the seed chooses.",
+            )
             .or_default(),
         constants: f
             .word("constants")
-            .about("The sizes of the runtime's logs, pages and batches in `sim`.")
+            .about(
+                "With `seeded`, the seed shrinks some of the runtime's logs, pages and batches in `sim` to \
+                 between one and three entries.",
+            )
             .or_default(),
-        task_order: f.word("task_order").about("The order of a node's tokio tasks in `sim`.").or_default(),
+        task_order: f
+            .word("task_order")
+            .about(
+                "With `seeded`, the seed delays tokio tasks in `sim`, makes them yield early, and preempts \
+                 simulated threads.",
+            )
+            .or_default(),
         tcp_chunks: f
             .word("tcp_chunks")
-            .about("Whether reads and writes of TCP sockets are sometimes short or merged in `sim`.")
+            .about(
+                "With `seeded`, the reads and writes of a service's TCP sockets are sometimes short or \
+                 merged in `sim`.",
+            )
             .or_default(),
         entity_shortcuts: f
             .flag("entity_shortcuts")
@@ -101,16 +160,25 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .or(false),
         disk_faults: f
             .words("disk_faults")
-            .about("The faults of a disk that `explore` may add; power cuts if absent.")
+            .about(
+                "The faults of a disk that `explore` may add. Without this key, it adds power cuts if the \
+                 service has files.",
+            )
             .or_default(),
         lists_disk_faults: f.has("disk_faults"),
-        file_system: f.word("file_system").about("What a power cut must leave of real files.").or_default(),
+        file_system: f
+            .word("file_system")
+            .about("Whose rules say what a power cut must leave of real files.")
+            .or_default(),
         shared_paths: program::shared_paths(f),
         environment: program::environment(f),
         known: known(f),
         trust: trust(f),
-        nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
-        network: f.table("network", network).about("What the network does to packets.").or_default(),
+        nodes: f.tables("node", "The nodes of the cluster.", nodes).not_empty().required().concat(),
+        network: f
+            .table("network", network)
+            .about("What the network does to packets during the whole run.")
+            .or_default(),
         processes: f
             .tables("process", "Processes that start with their node.", processes)
             .or_default()

@@ -24,7 +24,7 @@ pub fn schema() -> Json {
     let mut schema = file.schema();
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("A scenario of Regatta");
-    schema["description"] = json!("docs/SCENARIOS.md is the reference.");
+    schema["description"] = json!("docs/SCENARIOS.md explains the format.");
     schema["$defs"] = definitions.into();
     schema
 }

@@ -15,8 +15,10 @@ use crate::tree::Entry;
 const KEYS: [&str; 5] = ["entrypoint", "user", "workdir", "volumes", "mounts"];
 
 pub(super) fn image(f: &Fields<'_>, commands: &Commands<'_>) -> Option<Image> {
-    let name =
-        f.text("image", "postgres:17").about("An image of Docker or Podman, or the path of a saved one.");
+    let name = f.text("image", "postgres:17").about(
+        "The name of a container image, or the path in the project of an archive that ends in `.tar`, \
+         `.tar.gz` or `.tgz`. A node has one image, in which all its commands run.",
+    );
     let name = name.not_empty().optional();
     if name.as_ref().is_some_and(|name| name.starts_with('-')) {
         f.report("image", "the name of an image does not begin with `-`", None);
@@ -26,10 +28,21 @@ pub(super) fn image(f: &Fields<'_>, commands: &Commands<'_>) -> Option<Image> {
     let volumes = f.list("volumes", "/var/lib/data", &schema::text, volume);
     let image = Image {
         name: String::new(),
-        entrypoint: commands.entrypoint(f).about("What replaces the entry point of the image.").optional(),
-        user: f.text("user", "1000:1000").about("What replaces the user of the image.").optional(),
-        workdir: workdir.about("What replaces the working folder of the image.").optional(),
-        volumes: volumes.about("The folders that outlive a restart, beside those of the image.").or_default(),
+        entrypoint: commands
+            .entrypoint(f)
+            .about("Replaces the entry point of the image, and drops its command.")
+            .optional(),
+        user: f
+            .text("user", "1000:1000")
+            .about("Replaces the user of the image, as in `\"app\"` or `\"1000:1000\"`.")
+            .optional(),
+        workdir: workdir.about("Replaces the working folder of the image.").optional(),
+        volumes: volumes
+            .about(
+                "The folders that outlive a restart, beside those that the image declares. With \
+                 `\"name:/path\"`, nodes share the volume of that name.",
+            )
+            .or_default(),
         mounts: mounts(f),
     };
 
@@ -75,7 +88,9 @@ fn mounts(f: &Fields<'_>) -> Vec<Mount> {
         Some(table.entries.iter().filter_map(mount).collect())
     });
     mounts
-        .about("The files and folders of the project that appear in the image, by their paths there.")
+        .about(
+            "Files and folders of the project, by their paths in the image. Writes do not reach the project.",
+        )
         .or_default()
 }
 

@@ -1,4 +1,5 @@
-//! The limits of a scenario file. A test compares them with the table in `docs/SCENARIOS.md`.
+//! The limits of a scenario file. The schema states those of single keys, and a test compares the others with
+//! `docs/reference/KEYS.md`.
 //!
 //! They cannot tell whether the machine has room for the connections of a large cluster.
 
@@ -84,41 +85,25 @@ mod tests {
     use crate::tree::{MISTAKES_MAX, TABLES_MAX};
 
     #[test]
-    fn the_reference_states_every_limit() {
+    fn the_reference_states_the_limits_that_the_schema_does_not() {
         let limits = [
             ("bytes of the file", FILE_BYTES_MAX),
             ("tables and lists", TABLES_MAX as u64),
             ("cells", CELLS_MAX as u64),
             ("the file written out", WRITTEN_OUT_BYTES_MAX),
             ("mistakes", MISTAKES_MAX as u64),
-            ("`count` of a `[[node]]`", GROUP_NODES_MAX),
             ("nodes", NODES_MAX),
-            ("`count` of a `[[process]]`", PROCESS_COUNT_MAX),
             ("processes", PROCESSES_MAX),
-            ("`mailbox.messages`", MAILBOX_MESSAGES_MAX),
-            ("`payload`, `args.body_bytes`", PAYLOAD_BYTES_MAX),
             ("a `payload` to another node", Limits::default().message_bytes_max as u64),
             ("bytes in flight", BYTES_IN_FLIGHT_MAX),
-            ("`count` of a `send`", MESSAGES_MAX),
-            ("`senders`", SENDERS_MAX),
-            ("`in_flight`", IN_FLIGHT_MAX),
             ("requests in flight", IN_FLIGHT_TOTAL_MAX),
             ("scheduled requests", SCHEDULED_REQUESTS_MAX),
             ("histograms", HISTOGRAMS_MAX),
-            ("`slices`", SLICES_MAX),
-            ("`weight`", WEIGHT_MAX),
-            ("`keys.count`", KEYS_MAX),
-            ("`http.connections`", CONNECTIONS_MAX),
-            ("seconds of `work`", WORK_SECONDS_MAX),
-            ("`args.work_turns`", WORK_TURNS_MAX),
-            ("`args.work_allocations`", WORK_ALLOCATIONS_MAX),
-            ("`args.count` of a `holder`", BURST_MAX),
             ("copies of global names", NAME_COPIES_MAX),
-            ("any other number in `args`", ARGUMENT_MAX),
+            ("a number in `args`", ARGUMENT_MAX),
             ("random strikes", STRIKES_MAX),
-            ("`burst`, `mtu`, `drop-nth`", FAULT_NUMBER_MAX),
         ];
-        let page = include_str!("../../../../docs/SCENARIOS.md");
+        let page = include_str!("../../../../docs/reference/KEYS.md");
         let (_, section) = page.split_once("\n## Limits\n").expect("the page has this section");
         let rows: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1).collect();
 

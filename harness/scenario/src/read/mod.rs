@@ -56,7 +56,7 @@ mod verdicts;
 
 pub(crate) use regatta_text::units;
 
-pub use behaviour::behaviours;
+pub use behaviour::{behaviours, schema_of_behaviours};
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
 pub use limits::{CELLS_MAX, FILE_BYTES_MAX};

@@ -35,7 +35,7 @@ const RECEIVERS: &[Choice<Address>] = &[
     Choice::keys("process", "The process with this label.", |f, key| {
         Address::Label(f.process(key).required())
     }),
-    Choice::keys("name", "The holder of a local name.", |f, key| Address::Local {
+    Choice::keys("name", "The holder of a local name on `node`.", |f, key| Address::Local {
         name: f.text(key, "echo").required(),
         node: f.node("node").required(),
     }),
@@ -59,9 +59,11 @@ const CHOICES_IN_GROUP: &[Choice<Target>] = &[
     Choice::keys("majority_of", "The smallest majority of these nodes.", |f, key| {
         Target::MajorityOf(group(f, key))
     }),
-    Choice::keys("in_state", "One of the nodes whose service reports this state.", |f, key| {
-        Target::InState(f.text(key, "leader").required())
-    }),
+    Choice::keys(
+        "in_state",
+        "One of the nodes whose service reports this state, or whose program passes that probe.",
+        |f, key| Target::InState(f.text(key, "leader").required()),
+    ),
 ];
 
 /// Reads a target that is written as a table.
@@ -76,12 +78,12 @@ fn group(f: &Fields<'_>, key: &'static str) -> Vec<String> {
 impl Fields<'_> {
     /// One node.
     pub(super) fn node(&self, key: &'static str) -> Found<'_, String> {
-        self.value(key, "n1", &schema::text, Given::node)
+        self.value(key, "n1", &schema::text, Given::node).about("The name of one node.")
     }
 
     /// Nodes, by their names and those of groups.
     pub(super) fn nodes(&self, key: &'static str) -> Found<'_, Vec<String>> {
-        self.nodes_or(key, "nodes", &[], |nodes| nodes).warn_if_empty()
+        self.nodes_or(key, "nodes", &[], |nodes| nodes).warn_if_empty().about("The nodes.")
     }
 
     /// Nodes, or a word or table that chooses them.
@@ -89,7 +91,8 @@ impl Fields<'_> {
         let is_table = self.table.get(key).is_some_and(|entry| entry.node.as_table().is_some());
         if is_table || self.describing {
             return self
-                .value(key, "n1", &|| schema::reference("target"), |given| given.table(choice_in_group));
+                .value(key, "n1", &|| schema::reference("target"), |given| given.table(choice_in_group))
+                .about("The nodes.");
         }
         self.nodes_or(key, "target", &Target::WORDS, Target::Nodes).warn_if_empty()
     }
@@ -123,6 +126,7 @@ impl Fields<'_> {
         self.value(key, "receiver", &schema::text, |given| {
             given.declared("process", &given.context.names.labels, Some("no process has this label"))
         })
+        .about("The label of a process.")
     }
 
     /// The id of a step, an expectation or a load.
@@ -176,11 +180,13 @@ impl Fields<'_> {
                 None,
             )
         })
+        .about("The node that acts, or the label of the process that acts.")
     }
 
     /// A process that something is sent to.
     pub(super) fn receiver(&self, key: &'static str) -> Found<'_, Address> {
         self.value(key, "svc/echo", &|| schema::reference("receiver"), Given::receiver)
+            .about("The process that it is meant for.")
     }
 
     /// Processes that something is sent to.

@@ -21,7 +21,7 @@ use crate::tree::{Entry, Value};
 
 const COMMAND_EXAMPLE: &str = r#"["redis-server", "--port", "6379"]"#;
 /// The time of a command that is an expectation, unless the file says. An audit in Rust has as long.
-const EXPECTED_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const EXPECTED_WITHIN: Duration = Duration::from_secs(30);
 /// With [`RESTART_LIMIT`], this gives a database five seconds to recover before a service that needs it counts as looping.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// As `StartLimitBurst` of systemd.
@@ -31,17 +31,18 @@ const RESTART_AFTER_MIN: Duration = Duration::from_millis(10);
 
 /// How a program can be asked. `None` stands for a command, which needs the placeholders and variables of its process.
 const PROBES: &[Choice<Option<ProbeKind>>] = &[
-    Choice::keys("port", "A TCP port that accepts connections.", |f, key| {
+    Choice::keys("port", "Succeeds if this TCP port of the node accepts a connection.", |f, key| {
         Some(ProbeKind::Port(port(f, key)))
     }),
-    Choice::table("http", "A `GET` with a status from 200 to 299.", |f| {
-        let (port, path) = (port(f, "port"), f.text("path", "/health").or("/".to_owned()));
+    Choice::table("http", "Succeeds if a `GET` has a status from 200 to 299.", |f| {
+        let port = port(f, "port");
+        let path = f.text("path", "/health").about("The path of the request.").or("/".to_owned());
         if !path.starts_with('/') {
             f.report("path", "`path` must begin with `/`", None);
         }
         Some(ProbeKind::Http { port, path })
     }),
-    Choice::keys("command", "A command that exits with 0.", |f, key| {
+    Choice::keys("command", "Succeeds if this command exits with 0.", |f, key| {
         f.ask(key, COMMAND_EXAMPLE, &command_schema);
         None
     }),
@@ -60,7 +61,10 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
     let commands = Commands::new(f, Scope { args, lists: lists.into_iter().collect(), has_history: false });
     let ready = f.table("ready", |f| {
         let within = f.time("within").about("How long a start waits for it.").or(READY_WITHIN_DEFAULT);
-        let every = f.time("every").about("The pause before each attempt.").optional();
+        let every = f
+            .time("every")
+            .about("The pause before each attempt. It must be shorter than `within`.")
+            .optional();
         if every.is_some_and(|every| every >= within) {
             f.report("every", "`every` must be shorter than `within`", None);
         }
@@ -75,13 +79,26 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
         runs_once: runs_once(f),
         command: commands
             .command(f)
-            .about("A program and its arguments, in place of a behaviour.")
+            .about(
+                "A program and its arguments, in place of a behaviour. No shell reads them. With `image`, \
+                 it replaces the command of the image and follows its entry point.",
+            )
             .or(CommandLine { arguments: Vec::new(), env: commands.env.clone() }),
         files: files(f, &commands.scope),
         setup: commands.setup(f),
-        ready: ready.about("What succeeds once the program is ready.").optional(),
-        states: f.entries("states", "What succeeds while the node is in each state.", |f| commands.probe(f)),
-        stop_signal: f.word("stop_signal").about("What `stop` sends to the program.").optional(),
+        ready: ready.about("The probe that a start of the program waits for.").optional(),
+        states: f.entries(
+            "states",
+            "Probes, by the names of states. The node is in a state while its probe succeeds.",
+            |f| commands.probe(f),
+        ),
+        stop_signal: f
+            .word("stop_signal")
+            .about(
+                "What `stop` sends to the process group of the program. The default is the signal of its \
+                 image, or else `TERM`.",
+            )
+            .optional(),
         stop_within: f
             .time("stop_within")
             .about("How long the fault `stop` waits before it kills the program.")
@@ -89,7 +106,7 @@ pub(super) fn program(f: &Fields<'_>, args: Option<&Json>) -> Program {
         stop_status: stop_status(f),
         restart: restart(f),
         prints_history: history
-            .about("The program is a client, and prints its operations.")
+            .about("Says that the program is a client, which prints its operations.")
             .optional()
             .is_some(),
     }
@@ -112,7 +129,15 @@ pub(super) fn expected_command(f: &Fields<'_>, key: &'static str) -> Rule {
 /// The key `env_from` of a file.
 pub(super) fn environment(f: &Fields<'_>) -> Environment {
     let files = f.list("env_from", ".env", &schema::text, |given| Some(given.text()?.text.as_str().into()));
-    Environment(files.about("The files that have the variables which the environment lacks.").or_default())
+    Environment(
+        files
+            .about(
+                "Files of the project with the values for `{{env.NAME}}` that the environment lacks. A file \
+                 has lines of `NAME=value`. The entry `\"NAME=file\"` takes a whole file as one value. The \
+                 last file wins.",
+            )
+            .or_default(),
+    )
 }
 
 /// The key `shared_paths` of a file.
@@ -182,13 +207,16 @@ pub(super) fn allow_for_readiness(f: &Fields<'_>, scenario: &mut Scenario) {
 
 fn run_in(f: &Fields<'_>, scope: Scope<'_>) -> RunCommand {
     let commands = Commands::new(f, scope);
-    let on = f.target("on").required();
-    let kind = ProbeKind::Command(commands.command(f).required());
+    let on = f
+        .target("on")
+        .about("The nodes that run the command in turn. Each has the time `within`.")
+        .required();
+    let kind = ProbeKind::Command(commands.command(f).about("The command. It must exit with 0.").required());
     let probe = Probe { kind, contains: commands.contains(f) };
     RunCommand {
         on,
         probe,
-        retry: f.flag("retry").about("Whether it runs again until it succeeds.").or(false),
+        retry: f.flag("retry").about("Whether the command is repeated until it succeeds.").or(false),
     }
 }
 
@@ -199,7 +227,10 @@ impl<'a> Commands<'a> {
                 .then_some("the name of a variable is not empty, and has no `=`")
         };
         let env = templates(f, "env", r#"{ PGHOST = "{{name}}" }"#, &scope, check);
-        Self { env: env.about("The environment variables of its commands.").or_default().into(), scope }
+        Self {
+            env: env.about("The environment variables of the commands in this table.").or_default().into(),
+            scope,
+        }
     }
 
     pub(super) fn command<'f>(&self, f: &'f Fields<'_>) -> Found<'f, CommandLine> {
@@ -239,7 +270,9 @@ impl<'a> Commands<'a> {
                 Some(vec![self.line(given)?])
             }
         });
-        setup.about("A command, or several, that run before the node's first start.").or_default()
+        setup
+            .about("A command, or a list of commands, to run before the first start of the node.")
+            .or_default()
     }
 
     fn probe(&self, f: &Fields<'_>) -> Probe {
@@ -266,13 +299,23 @@ impl<'a> Commands<'a> {
             }
             Some(template)
         });
-        contains.about("Whole words or numbers that the output or the body must have.").optional()
+        contains
+            .about(
+                "A text that the standard output or the body must have, and not inside a longer word or \
+                 number. `\"0\"` does not match `10` or `0.5`.",
+            )
+            .optional()
     }
 }
 
 fn runs_once(f: &Fields<'_>) -> bool {
-    let runs_once =
-        f.flag("once").about("Whether it is a job that has to succeed at the node's first start.").or(false);
+    let runs_once = f
+        .flag("once")
+        .about(
+            "Whether the program is a job, such as a migration. A job must exit with 0, and the first start \
+             of its node waits for that.",
+        )
+        .or(false);
     for key in ["ready", "history"].into_iter().filter(|key| runs_once && f.has(key)) {
         f.report(key, format!("a program with `once` has no `{key}`"), "its node is ready when it has ended");
     }
@@ -281,15 +324,32 @@ fn runs_once(f: &Fields<'_>) -> bool {
 
 fn stop_status(f: &Fields<'_>) -> Vec<u8> {
     let codes = f.integers("stop_status", 0..=u8::MAX.into()).not_empty();
-    let codes = codes.about("The statuses with which the program may end when it is stopped.").or_default();
+    let codes = codes
+        .about(
+            "All statuses with which the program may end after its `stop_signal`. An end by a signal counts \
+             as 128 plus its number. By default, the program must exit with 0 or end by that signal.",
+        )
+        .or_default();
     codes.into_iter().filter_map(|code| code.try_into().ok()).collect()
 }
 
 fn restart(f: &Fields<'_>) -> Option<Restart> {
-    let policy = f.word("restart").about("After which ends the program is started again.").optional();
-    let after = f.time("restart_after").about("The pause before it is started again.").or(RESTART_AFTER);
+    let policy = f
+        .word("restart")
+        .about(
+            "Starts the program again when it ends by itself. `on-failure` leaves out the status 0. Without \
+             this key, such an end fails the run.",
+        )
+        .optional();
+    let after =
+        f.time("restart_after").about("The pause before a restart, of at least 10ms.").or(RESTART_AFTER);
     let limit = f.integer("restart_limit", 1..=u32::MAX.into());
-    let limit = limit.about("More short runs in a row than this are a loop of crashes.").or(RESTART_LIMIT);
+    let limit = limit
+        .about(
+            "The run fails if the program ends more often than this in a row, each time within 10 s of its \
+             start. Any fault begins that count anew.",
+        )
+        .or(RESTART_LIMIT);
 
     if !f.has("restart") {
         for key in ["restart_after", "restart_limit"] {
@@ -322,21 +382,27 @@ fn build(f: &Fields<'_>) -> Vec<String> {
         }
         Some(words)
     });
-    build.about("A command that builds the program, in the folder of the project.").or_default()
+    build
+        .about(
+            "A command without placeholders that builds the program. `run`, `explore`, `shrink`, `replay`, \
+             `bench` and `gate --base` run it first, in the folder of the project.",
+        )
+        .or_default()
 }
 
 pub(super) fn lists(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Arc<NodeList>)> {
-    let lists = f.entries("lists", "Placeholders that stand for a text about each of some nodes.", |f| {
-        let each = f.value("each", "{{name}}:2379", &schema::text, |given| scope.template(given));
-        Arc::new(NodeList {
-            of: f.nodes("of").required(),
-            each: each.required(),
-            join: f
-                .text("join", " ")
-                .about("What stands between two texts; a comma if absent.")
-                .or(",".to_owned()),
-        })
-    });
+    let lists = f.entries(
+        "lists",
+        "New placeholders, by their names. Each stands for a list of texts about nodes.",
+        |f| {
+            let each = f.value("each", "{{name}}:2379", &schema::text, |given| scope.template(given));
+            Arc::new(NodeList {
+                of: f.nodes("of").required(),
+                each: each.about("The text for one node, with that node's placeholders.").required(),
+                join: f.text("join", " ").about("What stands between two texts.").or(",".to_owned()),
+            })
+        },
+    );
     for (name, _) in lists.iter().filter(|(name, _)| built_in(name).is_some() || name.contains('.')) {
         let help = "give it a name without a dot that no placeholder has";
         f.report("lists", format!("a list cannot be called `{name}`"), help);
@@ -353,7 +419,12 @@ fn files(f: &Fields<'_>, scope: &Scope<'_>) -> Vec<(String, Template)> {
         )
     };
     let files = templates(f, "files", r#"{ "redis.conf" = "bind {{ip}}" }"#, scope, check);
-    files.about("Files that are written into the data folder before the node's first start.").or_default()
+    files
+        .about(
+            "The texts of files, by their paths in the data folder or their absolute paths in the image. \
+             They are written before the first start of the node.",
+        )
+        .or_default()
 }
 
 /// A table of texts. `check` returns the rule that a key breaks.
@@ -379,7 +450,8 @@ fn templates<'f>(
 }
 
 fn port(f: &Fields<'_>, key: &'static str) -> u16 {
-    u16::try_from(f.integer(key, 1..=u16::MAX.into()).required()).unwrap_or_default()
+    u16::try_from(f.integer(key, 1..=u16::MAX.into()).about("The port of the server.").required())
+        .unwrap_or_default()
 }
 
 fn plain_schema() -> Json {

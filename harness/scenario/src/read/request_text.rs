@@ -20,11 +20,31 @@ pub(super) struct Written {
 impl Written {
     pub(super) fn read(f: &Fields<'_>) -> Self {
         let written = Self {
-            method: f.text("method", "POST").map(method).or("GET".to_owned()),
-            path: f.text("path", "/carts/{{key}}").map(without_padding).or_default(),
+            method: method(f.text("method", "POST").about("The HTTP method.").or("GET".to_owned())),
+            path: f
+                .text("path", "/carts/{{key}}")
+                .about(
+                    "The path with its query. A path that begins with a placeholder takes that value as a \
+                     link.",
+                )
+                .map(without_padding)
+                .or_default(),
             headers: headers(f),
-            body: f.text("body", r#"'{"item": "tea"}'"#).map(without_padding).or_default(),
-            statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
+            body: f
+                .text("body", r#"'{"item": "tea"}'"#)
+                .about("The body. It is sent as `application/json` unless a header sets `Content-Type`.")
+                .map(without_padding)
+                .or_default(),
+            statuses: f
+                .integers("status", 200..=599)
+                .about(
+                    "The status codes that count as an answer. The default is 200 to 299. A redirect is not \
+                     followed.",
+                )
+                .or_default()
+                .into_iter()
+                .map(|it| it as u16)
+                .collect(),
         };
         if !f.is_right() {
             return written;
@@ -151,7 +171,12 @@ fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
         }
         Some(headers)
     });
-    headers.or_default()
+    headers
+        .about(
+            "The headers. Those of `http` go with every request, unless the request has a header with the \
+             same name.",
+        )
+        .or_default()
 }
 
 /// Those of RFC 9110, section 9, and of RFC 5789.

@@ -25,7 +25,10 @@ pub(super) fn by_function(f: &Fields<'_>, key: &'static str) -> Round {
     let known = f.context.vocabulary.requests();
     let name = f.value(key, "checkout", &schema::text, |given| given.known("request", known.clone()));
     let name = name.required();
-    let args = f.json("args", "{ item = \"tea\" }").or_default();
+    let args = f
+        .json("args", "{ item = \"tea\" }")
+        .about("For `request`, the arguments in the `Setup` from which the client is created.")
+        .or_default();
     requests(f, RequestClient::Function { name, args })
 }
 
@@ -42,8 +45,19 @@ pub(super) fn by_http(f: &Fields<'_>, key: &'static str) -> Round {
 }
 
 fn requests(f: &Fields<'_>, client: RequestClient) -> Round {
-    let keys = f.table("keys", keys).or_default();
-    let timeout = f.time("timeout").or(TIMEOUT_DEFAULT);
+    let keys = f
+        .table("keys", keys)
+        .about(
+            "For `http` and `request`, the keys from which each request draws one. By default, 1,000 keys \
+             are equally likely.",
+        )
+        .or_default();
+    let timeout = f
+        .time("timeout")
+        .about(format_args!(
+            "For `http` and `request`, the time after which a request counts as lost, up to {TIMEOUT_MAX:?}."
+        ))
+        .or(TIMEOUT_DEFAULT);
     if timeout > TIMEOUT_MAX {
         f.report(
             "timeout",
@@ -56,16 +70,21 @@ fn requests(f: &Fields<'_>, client: RequestClient) -> Round {
 
 fn keys(f: &Fields<'_>) -> Keys {
     Keys {
-        count: f.integer("count", 1..=KEYS_MAX).required(),
-        skew: f.number("skew", "1.0", 0.0..=SKEW_MAX).or_default(),
+        count: f.integer("count", 1..=KEYS_MAX).about("The number of keys, which count from 0.").required(),
+        skew: f
+            .number("skew", "1.0", 0.0..=SKEW_MAX)
+            .about(
+                "The exponent of their Zipf distribution. With the default, 0, all keys are equally likely.",
+            )
+            .or_default(),
     }
 }
 
 fn http(f: &Fields<'_>) -> HttpRequests {
-    let to = f.nodes("to").not_empty();
-    let port = f.integer("port", 1..=u16::MAX.into());
+    let to = f.nodes("to").about("The nodes that get the requests in turn.").not_empty();
+    let port = f.integer("port", 1..=u16::MAX.into()).about("The port of those nodes.");
     let (to, port) = if f.has("url") || f.describing {
-        (to.or_default(), port.or_default())
+        (to.or_default(), port.optional().unwrap_or_default())
     } else {
         (to.required(), port.required())
     };
@@ -87,7 +106,10 @@ fn http(f: &Fields<'_>) -> HttpRequests {
     let has_file_of_users = matches!(users, Users::File(_));
     let available =
         Available { base_path, has_file_of_users, headers: &written.headers, ..Available::default() };
-    let login = f.each("login", sequence::EXAMPLE, |f| available.named_request(f)).or_default();
+    let login = f
+        .each("login", sequence::EXAMPLE, |f| available.named_request(f))
+        .about("The requests that are sent once for each user, before the load begins.")
+        .or_default();
     let sequences = sequences(f, &written, &Available { has_row: f.has("data"), ..available });
 
     let Written { method, path, headers, body, statuses } = written;
@@ -99,11 +121,25 @@ fn http(f: &Fields<'_>) -> HttpRequests {
         headers,
         body,
         statuses,
-        connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
+        connections: f
+            .integer("connections", 1..=CONNECTIONS_MAX)
+            .about(
+                "The most concurrent requests, to all nodes together. The default is 256, or all requests \
+                 in flight of a closed load.",
+            )
+            .optional(),
         url,
-        ca: f.text("ca", "certs/ca.pem").map(Into::into).optional(),
+        ca: f
+            .text("ca", "certs/ca.pem")
+            .about("A PEM file with the authorities to trust for `url`, in place of those of the system.")
+            .map(Into::into)
+            .optional(),
         users,
-        data: f.text("data", "data/items.csv").map(Into::into).optional(),
+        data: f
+            .text("data", "data/items.csv")
+            .about("A file of CSV or JSON Lines, whose rows the sequences take in turn.")
+            .map(Into::into)
+            .optional(),
         login,
         sequences,
     }
@@ -114,7 +150,9 @@ fn url(f: &Fields<'_>) -> Option<Url> {
         let url = without_padding(given.text()?.text.clone()).parse::<Url>();
         url.map_err(|error| given.report(error.to_string(), None)).ok()
     });
-    let url = url.optional();
+    let url = url
+        .about("A server outside the run, in place of `to` and `port`. It stands before each `path`.")
+        .optional();
     if f.has("ca") && f.is_right() && !url.as_ref().is_some_and(|url| url.is_https) {
         f.report("ca", "`ca` needs a `url` that begins with `https://`", None);
     }
@@ -144,8 +182,10 @@ fn has_paths(f: &Fields<'_>) -> bool {
 /// The tables of `sequence`, or else the one request that `http` itself describes.
 fn sequences(f: &Fields<'_>, written: &Written, available: &Available<'_>) -> Vec<Sequence> {
     let example = "[{ request = [{ name = \"cart\", path = \"/cart\" }] }]";
-    let Some(sequences) = f.each("sequence", example, |f| available.sequence(f)).not_empty().optional()
-    else {
+    let sequences = f
+        .each("sequence", example, |f| available.sequence(f))
+        .about("The sequences of requests from which each operation draws one.");
+    let Some(sequences) = sequences.not_empty().optional() else {
         available.check_text(f, "url", available.base_path);
         return vec![Sequence { weight: 1, requests: vec![available.request(f, written)] }];
     };
@@ -175,7 +215,7 @@ fn users(f: &Fields<'_>) -> Users {
         Some(file) => Some(Users::File(file.into())),
         None => given.integer(&range).map(Users::Count),
     });
-    users.or(Users::Count(1))
+    users.about("The number of users, or a file with a row for each. The default is `1`.").or(Users::Count(1))
 }
 
 #[cfg(test)]

@@ -24,6 +24,11 @@ pub(super) fn words(words: impl Iterator<Item = &'static str>) -> Json {
     or_cell(json!({ "enum": words.collect::<Vec<_>>() }))
 }
 
+/// One of these words, or another one that a suite registers.
+pub(super) fn open_words(words: impl Iterator<Item = &'static str>) -> Json {
+    json!({ "anyOf": [{ "enum": words.collect::<Vec<_>>() }, text()] })
+}
+
 pub(super) fn integer(range: &RangeInclusive<u64>) -> Json {
     let mut schema = json!({ "type": "integer", "minimum": range.start() });
     if *range.end() < u64::MAX {

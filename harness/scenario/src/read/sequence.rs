@@ -33,8 +33,17 @@ impl Available<'_> {
     /// Reads a table of `sequence`. What it keeps ends with it.
     pub(super) fn sequence(&self, f: &Fields<'_>) -> Sequence {
         let own = self.clone();
-        let weight = f.integer("weight", 1..=WEIGHT_MAX).or(1);
-        let requests = f.each("request", EXAMPLE, |f| own.named_request(f)).not_empty().required();
+        let weight = f
+            .integer("weight", 1..=WEIGHT_MAX)
+            .about("How often the sequence is drawn, relative to the others.")
+            .or(1);
+        let requests = f
+            .each("request", EXAMPLE, |f| own.named_request(f))
+            .about(format_args!(
+                "The requests, which are sent one after the other. The limit is {SEQUENCE_REQUESTS_MAX}."
+            ))
+            .not_empty()
+            .required();
         if requests.len() > SEQUENCE_REQUESTS_MAX {
             f.report("request", format!("a sequence has at most {SEQUENCE_REQUESTS_MAX} requests"), None);
         }
@@ -71,7 +80,10 @@ impl Available<'_> {
                 && !written.headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name))
         });
         HttpRequest {
-            name: name.optional().map(Into::into),
+            name: name
+                .about("The name of its figures, which several requests may share.")
+                .optional()
+                .map(Into::into),
             method: written.method.clone(),
             path: pieces(&format!("{base_path}{}", written.path)),
             headers: shared
@@ -80,9 +92,13 @@ impl Available<'_> {
                 .collect(),
             body: pieces(&written.body),
             statuses: written.statuses.clone(),
-            check: check.optional(),
+            check: check
+                .about("A condition that each response with an accepted status must meet.")
+                .optional(),
             keep: Vec::new(),
-            next: next.optional(),
+            next: next
+                .about("An expression that gives the link to the next page, if there is one.")
+                .optional(),
         }
     }
 
@@ -103,7 +119,8 @@ impl Available<'_> {
             });
             Some(values.collect())
         });
-        keep.or_default()
+        keep.about("Expressions over the response, whose values later requests use as `{{kept.NAME}}`.")
+            .or_default()
     }
 
     fn expression(&self, given: Given<'_>, wanted: Wanted) -> Option<Condition> {

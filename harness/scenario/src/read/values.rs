@@ -25,6 +25,7 @@ impl Placeholder for Condition {
 impl Fields<'_> {
     pub(super) fn text(&self, key: &'static str, example: &'static str) -> Found<'_, String> {
         self.value(key, example, &schema::text, |given| Some(given.text()?.text.clone()))
+            .written(|it| json!(it))
     }
 
     pub(super) fn texts(&self, key: &'static str, example: &'static str) -> Found<'_, Vec<String>> {
@@ -50,7 +51,7 @@ impl Fields<'_> {
     }
 
     pub(super) fn flag(&self, key: &'static str) -> Found<'_, bool> {
-        self.boolean(key, &|| schema::or_cell(json!({ "type": "boolean" })))
+        self.boolean(key, &|| schema::or_cell(json!({ "type": "boolean" }))).written(|it| json!(it))
     }
 
     /// A key whose only value is `true`.
@@ -69,6 +70,7 @@ impl Fields<'_> {
 
     pub(super) fn integer(&self, key: &'static str, range: RangeInclusive<u64>) -> Found<'_, u64> {
         self.value(key, "10", &|| schema::integer(&range), |given| given.integer(&range))
+            .written(|it| json!(it))
     }
 
     pub(super) fn integers(&self, key: &'static str, range: RangeInclusive<u64>) -> Found<'_, Vec<u64>> {
@@ -77,7 +79,7 @@ impl Fields<'_> {
 
     /// A share of a whole, from 0 to 1.
     pub(super) fn share(&self, key: &'static str) -> Found<'_, f64> {
-        self.fraction(key, 0.0..=1.0)
+        self.fraction(key, 0.0..=1.0).written(|it| json!(it))
     }
 
     /// A number within `range`, where 1 is the whole, or a percentage.
@@ -124,6 +126,7 @@ impl Fields<'_> {
 
     pub(super) fn duration(&self, key: &'static str) -> Found<'_, Duration> {
         self.quantity(key, DURATION.name, DURATION.example, units::duration)
+            .written(|it| json!(units::written(*it)))
     }
 
     /// A duration above 0.
@@ -141,6 +144,8 @@ impl Fields<'_> {
             bytes if (PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&bytes) => Ok(bytes),
             _ => Err(format!("a payload has {PAYLOAD_BYTES_MIN}B to 1GiB")),
         })
+        .written(|bytes| json!(format!("{bytes}B")))
+        .about(format_args!("The size of each message, from {PAYLOAD_BYTES_MIN}B to 1GiB."))
     }
 
     /// The memory of a container, in bytes. Docker accepts no lower limit.
@@ -192,7 +197,7 @@ impl Fields<'_> {
     }
 
     pub(super) fn word<T: Words>(&self, key: &'static str) -> Found<'_, T> {
-        self.value(key, T::ALL[0].name(), &schema::word::<T>, Given::word)
+        self.value(key, T::ALL[0].name(), &schema::word::<T>, Given::word).written(|it: &T| json!(it.name()))
     }
 
     pub(super) fn words<T: Words>(&self, key: &'static str) -> Found<'_, Vec<T>> {
@@ -201,8 +206,10 @@ impl Fields<'_> {
 
     /// The key `tolerate` of one table, which may have only the `possible` words.
     pub(super) fn tolerances(&self, possible: &[Tolerance]) -> Vec<Tolerance> {
-        let about = "What does not keep the run from passing, for this table alone.";
-        let all: Vec<Tolerance> = self.words("tolerate").about(about).or_default();
+        let about = "The problems of this table that do not keep the run from passing.";
+        let schema = &|| schema::words(possible.iter().map(|it| it.name()));
+        let all: Vec<Tolerance> =
+            self.list("tolerate", possible[0].name(), schema, Given::word).about(about).or_default();
         if let Some(other) = all.iter().find(|it| !possible.contains(it)) {
             let names = Vec::from_iter(possible.iter().map(|it| it.name())).join("` and `");
             let help = format!("it can tolerate `{names}`; list anything else above the first table");

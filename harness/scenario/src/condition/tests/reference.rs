@@ -1,14 +1,15 @@
-//! `docs/CONDITIONS.md` says what the code does.
+//! `docs/CONDITIONS.md` and `docs/reference/VARIABLES.md` say what the code does.
 
 use super::flaws::flaws;
 use super::*;
 use crate::Words;
 
-/// The text below a heading, up to the next one.
+/// The text below a heading of either page, up to the next heading.
 fn section(heading: &str) -> String {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/CONDITIONS.md"));
-    let page = page.expect("the reference is there");
-    let (_, below) = page.split_once(&format!("# {heading}")).expect(heading);
+    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+    let read = |page| std::fs::read_to_string(format!("{docs}/{page}")).expect("the reference is there");
+    let pages = ["reference/VARIABLES.md", "CONDITIONS.md"].map(read).concat();
+    let (_, below) = pages.split_once(&format!("# {heading}")).expect(heading);
     below.split("\n#").next().unwrap_or_default().to_owned()
 }
 
@@ -56,11 +57,12 @@ fn the_reference_has_every_field_and_word_under_its_variable() {
         let section = section(&format!("`{variable}`"));
         assert!(words.all.iter().all(|word| code(&section).any(|named| named == *word)), "{}", words.what);
     }
+    let paths = field_paths();
     for variable in variables() {
         let section = section(&format!("`{variable}`"));
-        for field in fields(variable) {
-            assert!(code(&section).any(|named| named == field), "{variable}: {field}");
-        }
+        let listed: BTreeSet<&str> = column(&section, 0).flat_map(code).collect();
+        let inner = paths.iter().filter_map(|path| path.strip_prefix(variable)?.strip_prefix('.'));
+        assert_eq!(listed, BTreeSet::from_iter(inner.chain(fields(variable))), "{variable}");
     }
 }
 

@@ -81,7 +81,7 @@ pub(super) const VERBS: &[Choice<Action>] = &[
     Choice::keys(
         "act",
         "Puts a request into the mailbox of the process with this label, and does not wait for a reply. If \
-         the process is not running, the report has a note.",
+         the process is not running, the run is invalid, unless the file has a nemesis.",
         |f, key| Action::Act {
             process: f.process(key).required(),
             with: f

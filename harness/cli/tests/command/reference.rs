@@ -216,6 +216,7 @@ fn value(root: &Value, schema: &Value) -> String {
     let highest = schema["maximum"].as_f64().filter(|it| *it < f64::from(u32::MAX));
     match (schema["type"].as_str(), schema["minimum"].as_f64().zip(highest)) {
         _ if !schema["const"].is_null() => format!("`{}`", schema["const"]),
+        (Some(_), Some((lowest, highest))) if lowest >= highest => format!("`{lowest}`"),
         (Some(kind), Some((lowest, highest))) => format!("{kind} from {lowest} to {highest}"),
         (Some("array"), _) if schema["items"]["type"] == "object" => "list of tables".to_owned(),
         (Some("array"), _) => "list".to_owned(),

@@ -106,7 +106,7 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
             .words("despite")
             .about(
                 "`explore` judges the expectation only in runs whose added faults are all among these. With \
-                 `[]`, it does so only without added faults.",
+                 `[]`, it does so only without added faults. `no-panic` is judged in every run.",
             )
             .optional(),
         answered: f

@@ -82,7 +82,7 @@ fn keys(f: &Fields<'_>) -> Keys {
 
 fn http(f: &Fields<'_>) -> HttpRequests {
     let to = f.nodes("to").about("The nodes that get the requests in turn.").not_empty();
-    let port = f.integer("port", 1..=u16::MAX.into()).about("The port of those nodes.");
+    let port = f.integer("port", 1..=u16::MAX.into()).about("The port of the nodes in `to`.");
     let (to, port) = if f.has("url") || f.describing {
         (to.or_default(), port.optional().unwrap_or_default())
     } else {

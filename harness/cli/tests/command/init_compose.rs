@@ -92,6 +92,18 @@ fn what_cannot_run_is_refused_with_its_reason() {
 }
 
 #[test]
+#[ignore = "needs Compose"]
+fn a_service_is_ready_at_the_port_that_it_exposes() {
+    let folder = Folder::new();
+    SavedImage::with_shell().save(&json!({ "Cmd": ["sleep", "9999"] }), &folder.path().join("app.tar"));
+    folder.write("compose.yaml", "name: shop\nservices:\n  a: { image: app, expose: [53/udp, 9000] }");
+
+    regatta(&folder, "init", &[]).expect(PASS, &[]);
+    let text = fs::read_to_string(folder.path().join("scenarios/shop/recovers.toml")).expect("it is written");
+    assert!(text.contains("{ port = 9000 }"), "{text}");
+}
+
+#[test]
 fn without_compose_init_says_how_to_get_it() {
     let folder = Folder::new();
     folder.write("compose.yaml", PROJECT);

@@ -64,7 +64,8 @@ impl Translation<'_, '_> {
             .as_ref()
             .filter(|_| is_awaited && !is_shared)
             .map(|it| Vec::from_iter(it.settings.ports()));
-        self.service.port().or_else(|| if let [only] = exposed?[..] { Some(only) } else { None })
+        let named = self.service.port().or_else(|| self.service.exposed_port());
+        named.or_else(|| if let [only] = exposed?[..] { Some(only) } else { None })
     }
 }
 

@@ -47,6 +47,8 @@ pub(super) struct Service {
     pub(super) links: Vec<String>,
     pub(super) depends_on: BTreeMap<String, Dependency>,
     pub(super) ports: Vec<Port>,
+    /// Ports for other services, as in `9000`, `53/udp` or `8000-8010`.
+    expose: Vec<String>,
     pub(super) healthcheck: Option<HealthCheck>,
     pub(super) volumes: Vec<Volume>,
     pub(super) secrets: Vec<Granted>,
@@ -178,6 +180,11 @@ impl Service {
             .iter()
             .find(|port| port.protocol.as_deref().is_none_or(|it| it == "tcp"))
             .map(|port| port.target)
+    }
+
+    /// The first single TCP port that it exposes to other services.
+    pub(super) fn exposed_port(&self) -> Option<u16> {
+        self.expose.iter().find_map(|port| port.trim_end_matches("/tcp").parse().ok())
     }
 }
 

@@ -256,7 +256,16 @@ impl Inquiry {
             .into_iter()
             .map(|node| self.holder(node, EntryTable::GlobalNames, text))
             .collect();
-        Ok((join_all(asked).await.into_iter().flatten().flatten().next().unwrap_or(&self.node), text.into()))
+        if let Some(node) = join_all(asked).await.into_iter().flatten().flatten().next() {
+            return Ok((node, text.into()));
+        }
+
+        // No process has the text as its name, so the node in it is the likely mistake.
+        let after_name = text.rsplit_once('@').map(|(_, node)| node);
+        if let Some(node) = after_name.or_else(|| Some(text.split_once('#')?.0)) {
+            self.member(node)?;
+        }
+        Ok((&self.node, text.into()))
     }
 
     /// Reads `NAME@NODE` or `NODE#SERIAL`, if that node exists.

@@ -89,6 +89,16 @@ fn the_manual_is_played() {
 }
 
 #[test]
+fn a_process_on_an_unknown_node_is_blamed_on_that_node() {
+    let home = tempfile::tempdir().expect("a folder");
+    let _nodes = two_nodes(home.path());
+    for process in ["front@typo", "typo#2"] {
+        let (code, text) = once(home.path(), &format!("attach a info {process}"));
+        assert!(code != 0 && text.contains("there is no node `typo`"), "{text}");
+    }
+}
+
+#[test]
 fn json_and_exit_codes_tell_findings_from_partial_answers() {
     let home = tempfile::tempdir().expect("a folder");
     let [_a, b] = two_nodes(home.path());

@@ -18,7 +18,7 @@ const FAULTS: [(&str, &str, &str); 29] = [
     ("duplicate", "1.0", "twice"),
     ("pause", "'a', hold = '1s', id = 'paused'", "stood-still"),
     ("crash", "'a', hold = '10ms'", "restarted"),
-    ("stop", "'a', hold = '10ms'", "restarted"),
+    ("stop", "'a', hold = '10ms', id = 'stopped'", "restarted"),
     ("kill-process", "'a'", "restarted"),
     ("cpu-hog", "'a'", "slowed"),
     ("clock", "'a', offset = '1h'", "clock-jumped"),

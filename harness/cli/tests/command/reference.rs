@@ -2,6 +2,7 @@
 //!
 //! A page has a generated part between `<!-- generated: NAME -->` and `<!-- end -->`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -53,6 +54,25 @@ fn the_page_of_keys_has_the_schema_and_the_behaviours() {
         section(&schema, table)
     });
     assert_eq!(parts, TABLES.len() + 1, "a section for each table, and one for the behaviours");
+}
+
+/// The generator follows only the shapes of a schema that it knows, so it could leave a table out.
+#[test]
+fn the_page_of_keys_names_every_key_and_word_of_the_schema() {
+    let page = include_str!("../../../../docs/reference/KEYS.md");
+    let code = page.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
+    let named: BTreeSet<&str> = code.flat_map(|code| code.split(['.', '"'])).collect();
+
+    let schema = regatta_scenario::schema();
+    let mut missing = BTreeSet::new();
+    let mut places = vec![&schema];
+    while let Some(place) = places.pop() {
+        let words = list(&place["enum"]).iter().filter_map(Value::as_str);
+        missing.extend(keys(place).chain(words).filter(|word| !named.contains(word)));
+        places.extend(list(place));
+        places.extend(place.as_object().into_iter().flat_map(|table| table.values()));
+    }
+    assert!(missing.is_empty(), "KEYS.md lacks {missing:?}");
 }
 
 /// Returns the number of generated parts.

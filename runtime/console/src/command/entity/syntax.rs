@@ -49,7 +49,7 @@ pub enum EntityCommand {
         #[arg(value_name = "JSON", allow_negative_numbers = true, value_parser = Json::parse)]
         request: Json,
     },
-    /// End an entity's process, whatever it does. Stored state stays.
+    /// End an entity's process, even if it is busy. Stored state stays.
     Stop(OnEntity),
     /// Delete an entity's state and timers for good. Its messages and effects stay.
     Delete(OnEntity),
